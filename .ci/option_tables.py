@@ -11,8 +11,8 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from dkronpy.executors import ExecutorOptions, found
-from dkronpy.model.description import Description, Option
 from dkronpy.model.executors import BUILT_IN
+from dkronpy.model.options import Description, Option
 from dkronpy.plugins.options import described
 
 PAGES = [Path(__file__).parent.parent / "docs" / name for name in ("executors.md", "jobs.md")]

@@ -13,8 +13,8 @@ import statistics
 from collections.abc import Callable, Iterable
 
 from dkronpy.gossip.profile import PROFILES, Profile
-from dkronpy.model.duration import SECOND
 from dkronpy.model.member import MemberStatus
+from dkronpy.model.units import SECOND
 from tests.simulation.gossip.network import MS, Network, SimNode
 
 IDLE = 120 * SECOND

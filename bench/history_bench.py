@@ -23,8 +23,7 @@ from bench.store_bench import flushes
 from dkronpy.history.contract import History, Query
 from dkronpy.history.mongodb.history import MongoHistory
 from dkronpy.history.mongodb.tables import execution_document
-from dkronpy.history.mysql.connection import MysqlConnection
-from dkronpy.history.mysql.history import MysqlHistory
+from dkronpy.history.mysql.history import MysqlConnection, MysqlHistory
 from dkronpy.history.postgresql.history import PostgresHistory
 from dkronpy.history.rules import ended
 from dkronpy.history.search import Criteria, search

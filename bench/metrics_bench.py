@@ -19,7 +19,7 @@ from agent import agent, cpu_seconds, resident_mb
 
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.history.sqlite.history import SqliteHistory
-from dkronpy.metrics.digest import fold
+from dkronpy.metrics.job_metrics import fold
 from dkronpy.model.figures import Figures, JobFigures, RunMark
 from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.records import Cursor

@@ -28,8 +28,7 @@ from dkronpy.garbage import collect_only_new
 from dkronpy.gossip.codec.messages import Address
 from dkronpy.gossip.profile import LAN
 from dkronpy.model.execution import State
-from dkronpy.model.order import Ended
-from dkronpy.model.session import Attach, Inventory, LeaseGrant, LeaseRequest, Orders, ToLeader, ToNode
+from dkronpy.model.order import Attach, Ended, Inventory, LeaseGrant, LeaseRequest, Orders, ToLeader, ToNode
 from dkronpy.node import leader_session
 from tests.support.processes import HOST, free_port
 from tests.support.serf import our_node

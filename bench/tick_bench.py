@@ -15,11 +15,11 @@ from typing import Any, Final
 
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.leader.commit import operations_of
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Execution
 from dkronpy.model.job import Concurrency, Job, JobState
 from dkronpy.model.member import Member
 from dkronpy.model.records import Cursor, RunRecord
+from dkronpy.model.units import SECOND
 from dkronpy.planning.board import Board, Snapshot
 from dkronpy.planning.plan import plan
 

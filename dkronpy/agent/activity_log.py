@@ -13,12 +13,12 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.agent.resources import StartError
+from dkronpy.agent.startup import StartError
 from dkronpy.api.activity import act_shape
 from dkronpy.config.values import SYSLOG
 from dkronpy.logs import FirstFailure
 from dkronpy.model.activity import Act
-from dkronpy.model.duration import SECOND
+from dkronpy.model.units import SECOND
 from dkronpy.reports.processors.syslog import connected, local_header, send
 
 log = logging.getLogger(__name__)

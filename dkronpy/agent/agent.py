@@ -16,28 +16,22 @@ import uvloop
 from aiohttp import web
 
 from dkronpy import __version__, logs
-from dkronpy.agent.certificates import Certificates
-from dkronpy.agent.embedded import watch_for_others
 from dkronpy.agent.executors import Executors
-from dkronpy.agent.health import Faults, Health
-from dkronpy.agent.identity import tags_of
-from dkronpy.agent.joining import join
-from dkronpy.agent.listening import listen
-from dkronpy.agent.resources import StartError, check_port, lock, private_directory
+from dkronpy.agent.listening import Certificates, listen
 from dkronpy.agent.server import Server
-from dkronpy.agent.sinks import statsd_sinks
-from dkronpy.agent.status import log_node
-from dkronpy.agent.systemd import Systemd
+from dkronpy.agent.startup import StartError, check_port, join, lock, private_directory, statsd_sinks, tags_of
+from dkronpy.agent.status import Faults, Health, Systemd, log_node
+from dkronpy.agent.stores import watch_for_others
 from dkronpy.agent.watchdog import standstill
 from dkronpy.agent.watchdog.watchdog import Watchdog
-from dkronpy.api.services import Keyring
+from dkronpy.api.context import Keyring
 from dkronpy.catalog.mirror import ForeignValue
 from dkronpy.config import ConfigError, Loaded, Settings, changes, reloaded
-from dkronpy.election import clock_comparison
-from dkronpy.election import connections as election_connections
+from dkronpy.election import clocks
+from dkronpy.election import election as election_connections
 from dkronpy.garbage import collect_only_new
 from dkronpy.gossip.codec.messages import Address
-from dkronpy.gossip.errors import GossipError
+from dkronpy.gossip.context import GossipError
 from dkronpy.gossip.gossip import Gossip, GossipSettings
 from dkronpy.gossip.profile import PROFILES
 from dkronpy.metrics import Metrics, statsd
@@ -46,9 +40,9 @@ from dkronpy.model.member import Member, Peer
 from dkronpy.node import leader_session
 from dkronpy.node.limits import Limits, refused_executor
 from dkronpy.node.node import Node
-from dkronpy.rpc import server as rpc
+from dkronpy.rpc import tls as rpc
 from dkronpy.rpc.dialer import Dialer, open_session
-from dkronpy.runner.connection import RunnerError
+from dkronpy.runner.protocol import RunnerError
 from dkronpy.schedule import ScheduleError, local_zone
 from dkronpy.tasks import needed
 
@@ -315,7 +309,7 @@ class Agent:
         keys, name = self._gossip.keys, self.settings.node_name
         app = rpc.build(name)
         app.router.add_get(leader_session.PATH, leader_session.handler(self._node, keys))
-        app.router.add_get(clock_comparison.PATH, clock_comparison.handler(name, keys))
+        app.router.add_get(clocks.PATH, clocks.handler(name, keys))
         if self._server is not None:
             handler = election_connections.handler(name, keys, self._server.received)
             app.router.add_get(election_connections.PATH, handler)

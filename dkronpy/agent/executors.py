@@ -12,7 +12,7 @@ from typing import Final, TypeVar
 
 from dkronpy.executors import found
 from dkronpy.executors.found import Installed
-from dkronpy.model.description import Description
+from dkronpy.model.options import Description
 from dkronpy.plugins import packaged
 
 log = logging.getLogger(__name__)

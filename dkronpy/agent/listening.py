@@ -1,19 +1,29 @@
-"""Serving an application on an HTTP port."""
+"""A node's HTTP ports and their certificates."""
 
 from __future__ import annotations
 
 import logging
 import socket
+from collections.abc import Callable, Coroutine
 from contextlib import AsyncExitStack
-from typing import Final
+from typing import Any, Final
 
 from aiohttp import web
 from aiohttp.http_exceptions import HttpProcessingError
 
-from dkronpy.agent.resources import StartError, family
+from dkronpy.agent.startup import StartError, family
+from dkronpy.api.auth import Files
+from dkronpy.api.auth import Tls as ApiTls
+from dkronpy.config import Settings
+from dkronpy.metrics.gauges import CertificateGauge
+from dkronpy.rpc import tls
+from dkronpy.rpc.tls import Tls as RpcTls
+from dkronpy.tls.pem import BadCertificate
 from dkronpy.tls.port import Guard, Port, protect
 
 log = logging.getLogger(__name__)
+
+# ---- Serving an application on an HTTP port.
 
 BACKLOG: Final = 1024
 """Connections that may wait to be accepted."""
@@ -52,3 +62,50 @@ async def listen(stack: AsyncExitStack, app: web.Application, host: str, port: i
             stack.push_async_callback(Port(listener, runner.server, tls).close)
     except OSError as error:
         raise StartError(f"can't listen on {host}:{port}: {error.strerror or error}") from error
+
+
+# ---- The certificates of a node: those for other nodes, and a server's for the callers of its API.
+
+
+class Certificates:
+    """`rpc` and `api` are None without TLS there."""
+
+    def __init__(self, settings: Settings) -> None:
+        """Raises StartError for files that can't be used."""
+        self.rpc: RpcTls | None = None
+        self.api: ApiTls | None = None
+        try:
+            if settings.rpc_cert_file and settings.rpc_key_file and settings.rpc_ca_file:
+                self.rpc = tls.load(
+                    settings.rpc_cert_file,
+                    settings.rpc_key_file,
+                    settings.rpc_ca_file,
+                    optional=settings.rpc_tls_optional,
+                )
+            if settings.server and settings.http_cert_file and settings.http_key_file:
+                files = Files(settings.http_cert_file, settings.http_key_file, settings.http_client_ca_file)
+                self.api = ApiTls(files)
+        except BadCertificate as error:
+            raise StartError(str(error)) from error
+        self._used = [found for found in (self.rpc, self.api) if found is not None]
+
+    def gauges(self) -> list[CertificateGauge]:
+        """Return the metrics of the certificates."""
+        ports = {"rpc": self.rpc, "http": self.api}
+        return [CertificateGauge(port, found.seconds_left) for port, found in ports.items() if found is not None]
+
+    def faults(self) -> list[str]:
+        """Return what is wrong now."""
+        return [fault for found in self._used for fault in found.faults()]
+
+    def warnings(self) -> list[str]:
+        """Return the faults to expect soon, and what is left to do."""
+        return [warning for found in self._used for warning in found.warnings()]
+
+    def expiring(self) -> list[str]:
+        """Return the faults to expect soon."""
+        return [warning for found in self._used for warning in found.expiring()]
+
+    def parts(self) -> list[Callable[[], Coroutine[Any, Any, None]]]:
+        """Return what looks for renewed files, each until cancelled."""
+        return [found.watch for found in self._used]

@@ -13,54 +13,39 @@ from typing import Any
 from aiohttp import web
 
 from dkronpy.agent.activity_log import ActivityLog
-from dkronpy.agent.health import Faults
-from dkronpy.agent.status import log_cluster
-from dkronpy.agent.store_key import store_key
-from dkronpy.agent.stores import make_history, make_store, unopened
+from dkronpy.agent.status import Faults, log_cluster
+from dkronpy.agent.stores import make_history, make_store, store_key, unopened
 from dkronpy.agent.watchdog.watchdog import Surroundings, Watchdog
 from dkronpy.api import app as api
-from dkronpy.api.channel_faults import channel_faults
+from dkronpy.api.channels import channel_faults
+from dkronpy.api.context import Cluster, Services
 from dkronpy.api.job_json import JobJson
-from dkronpy.api.services import Cluster, Services
-from dkronpy.catalog.acts import Acts, unarchived
-from dkronpy.catalog.alarms import Alarms
-from dkronpy.catalog.archived_store import ArchivedStore
-from dkronpy.catalog.backfills import Backfills
+from dkronpy.catalog.accounts import Roles, Sessions, Tokens
+from dkronpy.catalog.acts import Acts, ArchivedStore, unarchived
 from dkronpy.catalog.calendars import Calendars
 from dkronpy.catalog.channels import Channels
 from dkronpy.catalog.concurrency_groups import ConcurrencyGroups
-from dkronpy.catalog.controls import Controls
+from dkronpy.catalog.controls import Alarms, Controls, Sources
+from dkronpy.catalog.external_runs import Pings, Records
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import Keys
 from dkronpy.catalog.links import Links
 from dkronpy.catalog.mirror import Held, Mirror
 from dkronpy.catalog.output_feed import OutputFeed
-from dkronpy.catalog.pings import Pings
-from dkronpy.catalog.records import Records
-from dkronpy.catalog.requests import Requests
-from dkronpy.catalog.roles import Roles
-from dkronpy.catalog.sealing import Sealing
-from dkronpy.catalog.secrets import Secrets
-from dkronpy.catalog.sessions import Sessions
-from dkronpy.catalog.sources import Sources
-from dkronpy.catalog.tokens import Tokens
+from dkronpy.catalog.requests import Backfills, Requests
+from dkronpy.catalog.secrets import Sealing, Secrets
 from dkronpy.config import Backend, JobDirRemove, Settings
 from dkronpy.dsari.job_watcher import JobWatcher
-from dkronpy.dsari.trigger_directory import TriggerDirectory
-from dkronpy.dsari.trigger_watcher import TriggerWatcher
+from dkronpy.dsari.trigger_watcher import TriggerDirectory, TriggerWatcher
 from dkronpy.election.claims import LEASE, Claims
-from dkronpy.election.clock_comparison import compare, compare_once
-from dkronpy.election.clocks import Clocks
-from dkronpy.election.connections import ElectionConnections, Message
-from dkronpy.election.election import Election, peers
+from dkronpy.election.clocks import Clocks, compare, compare_once
+from dkronpy.election.election import Election, ElectionConnections, Message, peers
 from dkronpy.election.leadership import Leadership
 from dkronpy.history.contract import HistoryError
-from dkronpy.leader.act_keeper import ActKeeper
-from dkronpy.leader.failure_log import FailureLog
-from dkronpy.leader.indexing import index_outputs
-from dkronpy.leader.pruning import output_limit, prune
-from dkronpy.leader.resources import Resources
+from dkronpy.leader.commit import Resources
+from dkronpy.leader.notifier import FailureLog
 from dkronpy.leader.term import LeaderTerm
+from dkronpy.leader.upkeep import ActKeeper, index_outputs, output_limit, prune
 from dkronpy.metrics import Metrics
 from dkronpy.metrics.gauges import ClusterGauges, JobDirectoryGauges
 from dkronpy.model.member import Member, MemberStatus, Peer
@@ -68,7 +53,7 @@ from dkronpy.model.processors import is_known
 from dkronpy.model.records import Epoch
 from dkronpy.node.node import Node
 from dkronpy.notify.messenger import Messenger
-from dkronpy.rpc.auth import Keys as RpcKeys
+from dkronpy.rpc.channel import Keys as RpcKeys
 from dkronpy.rpc.dialer import Dialer
 from dkronpy.store.contract import Store, StoreError
 from dkronpy.store.monitored import MonitoredStore

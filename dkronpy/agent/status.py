@@ -1,22 +1,101 @@
-"""What QUIT logs: the runs in flight, those that wait, and what comes next."""
+"""How a node reports its state: to health checks, to systemd, and to the log on QUIT."""
 
 from __future__ import annotations
 
+import asyncio
 import logging
+import socket
 from collections import Counter
-from collections.abc import Callable, Sequence
-from typing import Final, TypeVar
+from collections.abc import Callable, Mapping, MutableMapping, Sequence
+from typing import Final, TypeAlias, TypeVar
 
 from dkronpy.api.job_json import JobJson
 from dkronpy.catalog.mirror import Mirror
-from dkronpy.model.duration import SECOND, show_span
 from dkronpy.model.execution import Execution, State, Trigger, execution_id
 from dkronpy.model.explanation import why
 from dkronpy.model.order import ExecutionStatus
 from dkronpy.model.times import rfc3339
-from dkronpy.planning.run_queue import UNDEFINED
+from dkronpy.model.units import SECOND, show_span
+from dkronpy.planning.run import UNDEFINED
 
 log = logging.getLogger(__name__)
+
+# ---- Whether a node is healthy. Brief faults don't count.
+
+PATIENCE: Final = 10.0
+"""Seconds that a fault must last before the node counts as unhealthy. A change of leader takes less."""
+INTERVAL: Final = 1.0
+"""Seconds between two checks."""
+
+Faults: TypeAlias = Mapping[str, Sequence[str]]
+"""Messages about current faults, by part of the node."""
+
+
+class Health:
+    """`faults` returns the current faults."""
+
+    def __init__(self, faults: Callable[[], Faults]) -> None:
+        self._faults = faults
+        self._since: dict[str, float] = {}
+        self._logged: set[str] = set()
+        self.issues: list[str] = []
+        """The faults that have lasted for at least `PATIENCE`."""
+
+    async def run(self) -> None:
+        """Check regularly until cancelled."""
+        clock = asyncio.get_running_loop().time
+        while True:
+            self.check(clock())
+            await asyncio.sleep(INTERVAL)
+
+    def check(self, now: float) -> None:
+        """Update `issues`. `now` is in seconds of a monotonic clock."""
+        found = {part: faults for part, faults in self._faults().items() if faults}
+        self._since = {part: self._since.get(part, now) for part in found}
+        lasting = [part for part, since in self._since.items() if now - since >= PATIENCE]
+        self.issues = [fault for part in lasting for fault in found[part]]
+        if not self._logged.issuperset(lasting):
+            log.error("unhealthy: %s", "; ".join(self.issues))
+        elif self._logged and not lasting:
+            log.info("healthy again")
+        self._logged = set(lasting)
+
+
+# ---- Notifies systemd of the node's state with datagrams to `NOTIFY_SOCKET`, as sd_notify(3) describes.
+
+
+class Systemd:
+    """Does nothing if systemd did not start this node or wants no notifications."""
+
+    def __init__(self, environment: MutableMapping[str, str]) -> None:
+        """Remove the variables from the environment, which the runs inherit."""
+        self._address = environment.pop("NOTIFY_SOCKET", "")
+        self._watches = bool(environment.pop("WATCHDOG_USEC", ""))
+        environment.pop("WATCHDOG_PID", None)
+
+    def ready(self) -> None:
+        self._notify("READY=1")
+
+    def alive(self) -> None:
+        """Keep systemd from restarting the node (`WatchdogSec=`)."""
+        if self._watches:
+            self._notify("WATCHDOG=1")
+
+    def stopping(self) -> None:
+        self._notify("STOPPING=1")
+
+    def _notify(self, state: str) -> None:
+        if not self._address:
+            return
+        address = f"\0{self._address[1:]}" if self._address.startswith("@") else self._address
+        try:
+            with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as to:
+                to.sendto(state.encode(), socket.MSG_DONTWAIT, address)
+        except OSError as error:
+            log.warning("can't notify systemd of %s at %s: %s", state, self._address, error)
+
+
+# ---- What QUIT logs: the runs in flight, those that wait, and what comes next.
 
 SHOWN: Final = 50
 """The most lines about runs in flight, about those that wait, and about those to come."""

@@ -1,22 +1,31 @@
-"""Makes the store and the history that the settings name.
-
-Each store is a folder in `dkronpy/store`, named after its `--backend`. Its `store.py` has a function `create(options)`.
-Each kind of history is a folder in `dkronpy/history`, named after its extra. Its `history.py` has the same function.
-"""
+"""A server's store and history, and what the embedded store needs besides."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator
+import asyncio
+import logging
+import secrets
+from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager
 from importlib import import_module
+from pathlib import Path
 from typing import Any
 
-from dkronpy.agent.resources import StartError
+from dkronpy.agent.startup import StartError
 from dkronpy.config import Backend, Settings
 from dkronpy.history.contract import History, HistoryError, OutputLimit, everything
 from dkronpy.history.options import HistoryOptions
-from dkronpy.store.contract import Store, StoreError
-from dkronpy.store.options import StoreAccess, StoreOptions
+from dkronpy.model.member import Member
+from dkronpy.runner.spool import replace_file
+from dkronpy.store.contract import Store, StoreAccess, StoreError, StoreOptions
+
+log = logging.getLogger(__name__)
+
+# ---- Makes the store and the history that the settings name.
+#
+# Each store is a folder in `dkronpy/store`, named after its `--backend`. Its `store.py` has a function
+# `create(options)`. Each kind of history is a folder in `dkronpy/history`, named after its extra. Its `history.py` has
+# the same function.
 
 
 def _imported(module: str, what: str, extra: str) -> Any:
@@ -96,3 +105,56 @@ async def open_history(settings: Settings) -> AsyncGenerator[History]:
         except (StoreError, HistoryError, OSError) as error:
             raise unopened(settings, error) from error
         yield history
+
+
+# ---- An embedded store serves one server. A second one does not start, or is reported.
+
+
+async def watch_for_others(name: str, nodes: Callable[[], Sequence[Member]], *, joins: bool) -> None:
+    """Look for servers other than `name` until cancelled. A server that `joins` others raises StartError. The one that
+    was there first continues and logs an error."""
+    logged: list[str] = []
+    while True:
+        others = [m.name for m in nodes() if m.tags.get("server") == "true" and m.alive and m.name != name]
+        problem = (
+            f"{', '.join(others)} is also a server, but an embedded store serves only one: give every server the same"
+            " shared store (--backend etcd --backend-machine HOST:2379), or start the new node without --server"
+        )
+        if others and joins:
+            raise StartError(problem)
+        if others and others != logged:
+            log.error("%s", problem)
+        logged = others
+        await asyncio.sleep(1)
+
+
+# ---- The key that encrypts secrets in an embedded store if the cluster has no key. When the cluster gets one, or the
+# store is moved, the old secrets can still be read with it.
+
+NAME = "store.key"
+
+
+def store_key(data_dir: Path, *, create: bool) -> tuple[bytes, ...]:
+    """Return the key in the data directory, or nothing if there is none and none should be created. Raises
+    StartError."""
+    path = data_dir / NAME
+    try:
+        if create and not path.exists():
+            replace_file(path, f"{secrets.token_hex(32)}\n")
+        return (_read(path),) if path.exists() else ()
+    except OSError as error:
+        raise StartError(f"can't use {path}, which encrypts the secrets of channels: {error.strerror}") from error
+
+
+def _read(path: Path) -> bytes:
+    """Raises OSError and StartError."""
+    try:
+        key = bytes.fromhex(path.read_text())
+    except ValueError:
+        key = b""
+    if len(key) != 32:
+        raise StartError(
+            f"{path} is damaged: restore it from a backup of the data directory, or delete it and enter the secrets of "
+            "all channels again"
+        )
+    return key

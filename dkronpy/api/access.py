@@ -1,23 +1,26 @@
-"""What a request may do: the caller's roles, and what each route needs.
-
-Every handler states its need with `@needs`, and `x-needs` in openapi.yaml repeats it. A handler whose path names no job
-leaves out what the caller may not see: it reads `Context.sight(request)`."""
+"""What a caller may see and do."""
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+import time
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Final, Generic, Protocol, TypeVar
+from weakref import WeakKeyDictionary
 
 from aiohttp import web
 
-from dkronpy.api.errors import Problem, no_job
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.model.access import EVERYTHING, Access, Need
+from dkronpy.api.answers import Problem, no_job
+from dkronpy.catalog.mirror import Change, Held, Mirror
+from dkronpy.model.access import EVERYTHING, Access, Need, Refusal, env_refusals, refusals
 from dkronpy.model.fields import SpecError
-from dkronpy.model.job import Job
-from dkronpy.model.limits import Refusal, env_refusals, refusals
+from dkronpy.model.job import Edit, Job
 from dkronpy.web.routes import is_dashboard
+
+# ---- What a request may do: the caller's roles, and what each route needs.
+#
+# Every handler states its need with `@needs`, and `x-needs` in openapi.yaml repeats it. A handler whose path names no
+# job leaves out what the caller may not see: it reads `Context.sight(request)`.
 
 _Handler = TypeVar("_Handler", bound=Callable[..., Awaitable[web.StreamResponse]])
 _NEEDS: Final = dict[object, Need]()
@@ -120,3 +123,146 @@ def forbidden(need: Need, job: str = "") -> Problem:
         f"your roles don't allow {need.value!r} for {what}: GET /v1/whoami lists them; an administrator can add one",
         headers=_INSUFFICIENT,
     )
+
+
+# ---- What a caller may see. Everything else is left out of lists, searches, counts, streams and exports.
+
+_NONE: Final = frozenset[str]()
+
+
+class Sight:
+    """The jobs that a caller may see."""
+
+    def __init__(self, mirror: Mirror, access: Access) -> None:
+        self._mirror = mirror
+        self.access = Access(access.roles)  # a copy, because the sight is kept only as long as the original
+        self.unlimited = access.allows(Need.VIEW_ALL)
+        """Whether the caller sees everything, so that nothing has to be left out."""
+        self.all_output = access.allows_all(Need.OUTPUT)
+        """Whether the caller may see the output of every run."""
+        self._jobs: dict[str, Held[Job]] | None = None
+
+    @property
+    def jobs(self) -> Mapping[str, Held[Job]]:
+        """The existing jobs that the caller may see."""
+        if self.unlimited:
+            return self._mirror.jobs
+        if self._jobs is None:
+            self._jobs = {name: held for name, held in self._mirror.jobs.items() if self.sees(name)}
+        return self._jobs
+
+    @property
+    def names(self) -> frozenset[str] | None:
+        """The names of these jobs, as a condition for the history; None if nothing has to be left out."""
+        return None if self.unlimited else frozenset(self.jobs)
+
+    @property
+    def outages(self) -> Set[str]:
+        """The names of these jobs that are in an outage."""
+        return self._mirror.outages if self.unlimited else self._mirror.outages & self.jobs.keys()
+
+    @property
+    def names_with_output(self) -> frozenset[str] | None:
+        """The names of those jobs whose output the caller may see, too; None if that is all output."""
+        return None if self.all_output else frozenset(self.jobs) - self.hides_output(self.jobs)
+
+    def sees(self, name: str) -> bool:
+        """Whether the caller may know about this job, which may have been deleted."""
+        return self.unlimited or self.allows(Need.VIEW, name)
+
+    def hides_output(self, jobs: Iterable[str]) -> frozenset[str]:
+        """Return those of these jobs whose output the caller may not see."""
+        if self.all_output:
+            return _NONE
+        return frozenset(name for name in frozenset(jobs) if not self.allows(Need.OUTPUT, name))
+
+    def sees_parent(self, job: str, parent: str) -> bool:
+        """Whether the caller may know that a job has this parent. Their own job may have one that they don't see."""
+        held = self._mirror.jobs.get(job)
+        return self.sees(parent) or (held is not None and parent in held.value.parents and self.sees(job))
+
+    def hidden_dependents(self, name: str) -> frozenset[str]:
+        """Return the names of the job's dependents that the caller may not see."""
+        if self.unlimited:
+            return _NONE
+        return frozenset(job for job in self._mirror.dependents.get(name, ()) if not self.sees(job))
+
+    def edits(self, edits: Sequence[Edit]) -> list[Edit]:
+        """Return a job's changes as they look to the caller. A definition that only others may see looks like none."""
+        return [edit if self.sees_version(edit.job) else Edit(edit.since, edit.by) for edit in edits]
+
+    def sees_version(self, job: Job | None) -> bool:
+        """Whether the caller may see this definition of a job, which may be an old one. There is nothing to hide if it
+        is None."""
+        return self.unlimited or job is None or self.access.allows(Need.VIEW, job.name, job)
+
+    def allows(self, need: Need, name: str) -> bool:
+        held = self._mirror.jobs.get(name)
+        return self.access.allows(need, name, None if held is None else held.value)
+
+    def update(self, names: Iterable[str]) -> None:
+        """Take notice of jobs that have changed."""
+        if self._jobs is None:
+            return
+        for name in names:
+            held = self._mirror.jobs.get(name)
+            if held is not None and self.sees(name):
+                self._jobs[name] = held
+            else:
+                self._jobs.pop(name, None)
+
+
+class Sights:
+    """Keeps what each caller may see, and follows the changes of jobs."""
+
+    def __init__(self, mirror: Mirror) -> None:
+        self._mirror = mirror
+        self._known: WeakKeyDictionary[Access, Sight] = WeakKeyDictionary()
+        mirror.subscribe(self._changed)
+
+    def of(self, request: web.Request) -> Sight:
+        access = caller(request).access
+        found = self._known.get(access)
+        if found is None:
+            found = self._known[access] = Sight(self._mirror, access)
+        return found
+
+    def _changed(self, changes: Sequence[Change]) -> None:
+        if names := {change.name for change in changes if change.kind == "jobs"}:
+            for sight in self._known.values():
+                sight.update(names)
+
+
+# ---- Keeps what is expensive to compute for each group of callers who see the same jobs.
+
+IDLE: Final = 300.0
+"""Seconds after which something that nobody has used is dropped."""
+
+
+class Closable(Protocol):
+    def close(self) -> None: ...
+
+
+_Kept = TypeVar("_Kept", bound=Closable)
+
+
+class PerSight(Generic[_Kept]):
+    """Makes an object for each sight, and closes it once it is idle. All who see everything share one, which is made at
+    once and stays."""
+
+    def __init__(self, make: Callable[[Sight | None], _Kept]) -> None:
+        """`make` takes None for those who see everything."""
+        self._make = make
+        self._shared = make(None)
+        self._kept: dict[Sight, tuple[float, _Kept]] = {}
+        """Each with the time of its last use, which is also their order."""
+
+    def of(self, sight: Sight) -> _Kept:
+        if sight.unlimited:
+            return self._shared
+        now = time.monotonic()
+        _, found = self._kept.pop(sight, None) or (now, self._make(sight))
+        self._kept[sight] = now, found
+        while self._kept[oldest := next(iter(self._kept))][0] < now - IDLE:
+            self._kept.pop(oldest)[1].close()
+        return found

@@ -7,65 +7,46 @@ from typing import TYPE_CHECKING
 
 from aiohttp import web
 
-from dkronpy.api.access import CALLER, EVERYBODY, caller, check_access, required
-from dkronpy.api.activity import ActivityRoutes
+from dkronpy.api.access import CALLER, EVERYBODY, PerSight, Sights, caller, check_access, required
+from dkronpy.api.accounts import RoleRoutes, SessionRoutes, TokenRoutes
+from dkronpy.api.activity import ActivityRoutes, ChangeRoutes
+from dkronpy.api.answers import EXPECTED, Problem, problem
 from dkronpy.api.apply import ApplyRoutes
 from dkronpy.api.auth import Gate
 from dkronpy.api.backfills import BackfillRoutes
 from dkronpy.api.calendars import CalendarRoutes
-from dkronpy.api.callers import Callers
-from dkronpy.api.changes import ChangeRoutes
+from dkronpy.api.callers import Callers, note_refusal
 from dkronpy.api.channels import ChannelRoutes
-from dkronpy.api.cluster import ClusterRoutes
-from dkronpy.api.context import Context
-from dkronpy.api.errors import EXPECTED, Problem, problem
+from dkronpy.api.cluster import ClusterRoutes, KeyringRoutes, SettingsRoutes
+from dkronpy.api.context import Context, Services
 from dkronpy.api.events import Events
-from dkronpy.api.execution_import import ImportRoutes
 from dkronpy.api.execution_reader import ExecutionReader
 from dkronpy.api.executions import ExecutionRoutes
-from dkronpy.api.executors import ExecutorRoutes
 from dkronpy.api.explain import ExplainRoutes
+from dkronpy.api.external_runs import PING, PingRoutes, RecordRoutes, is_ping
 from dkronpy.api.folders import FolderRoutes
 from dkronpy.api.graph import GraphRoutes
 from dkronpy.api.groups import GroupRoutes
-from dkronpy.api.health import HealthRoutes
-from dkronpy.api.heatmap import HeatmapRoutes
-from dkronpy.api.history import HistoryRoutes
+from dkronpy.api.history import HistoryRoutes, RetentionRoutes
+from dkronpy.api.imports import ImportRoutes, RestoreRoutes
 from dkronpy.api.job_json import JobJson
 from dkronpy.api.jobs import JobRoutes
-from dkronpy.api.keyring import KeyringRoutes
 from dkronpy.api.last_day import LastDay
 from dkronpy.api.links import USE, LinkRoutes, is_use
-from dkronpy.api.metrics import MetricsRoutes
-from dkronpy.api.nodes import NodeRoutes
-from dkronpy.api.notifications import NotificationRoutes
+from dkronpy.api.monitoring import HealthRoutes, MetricsRoutes
+from dkronpy.api.nodes import ExecutorRoutes, NodeRoutes, SourceRoutes
+from dkronpy.api.notifications import NotificationRoutes, RecipientRoutes
 from dkronpy.api.openapi import DocumentRoutes
 from dkronpy.api.output import OutputRoutes
 from dkronpy.api.overview import OverviewRoutes
-from dkronpy.api.per_sight import PerSight
 from dkronpy.api.period import PeriodRoutes
-from dkronpy.api.pings import PING, PingRoutes, is_ping
-from dkronpy.api.recipients import RecipientRoutes
-from dkronpy.api.records import RecordRoutes
-from dkronpy.api.refusals import note_refusal
 from dkronpy.api.requests import MAX_BODY
-from dkronpy.api.restore import RestoreRoutes
-from dkronpy.api.retention import RetentionRoutes
-from dkronpy.api.roles import RoleRoutes
-from dkronpy.api.runs import RunRoutes
-from dkronpy.api.schedules import ScheduleRoutes
+from dkronpy.api.runs import RunRoutes, TriggerRoutes
+from dkronpy.api.schedules import HeatmapRoutes, ScheduleRoutes, ZoneRoutes
 from dkronpy.api.secrets import SecretRoutes
-from dkronpy.api.services import Services
-from dkronpy.api.sessions import SessionRoutes
-from dkronpy.api.settings import SettingsRoutes
-from dkronpy.api.sight import Sights
 from dkronpy.api.sign_in.people import address_of
 from dkronpy.api.sign_in.routes import SignInRoutes
-from dkronpy.api.sources import SourceRoutes
 from dkronpy.api.streams import Streams
-from dkronpy.api.tokens import TokenRoutes
-from dkronpy.api.triggers import TriggerRoutes
-from dkronpy.api.zones import ZoneRoutes
 from dkronpy.catalog.job_names import find_job
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.writing import ORIGIN

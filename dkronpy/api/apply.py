@@ -11,32 +11,28 @@ from typing import Any, Final
 from aiohttp import web
 from msgspec.structs import replace
 
-from dkronpy.api.access import by, caller, forbidden, needs
-from dkronpy.api.answers import encode
+from dkronpy.api.access import Sight, by, caller, forbidden, needs
+from dkronpy.api.answers import FieldError, encode, problem
 from dkronpy.api.context import Context
-from dkronpy.api.definitions import checked_job, name_in, warnings_of
-from dkronpy.api.errors import FieldError, problem
+from dkronpy.api.definitions import MAX_BODY, MAX_ERRORS, batches, checked_job, name_in, warnings_of
 from dkronpy.api.job_json import unhurried
-from dkronpy.api.many_jobs import MAX_BODY, MAX_ERRORS, batches
 from dkronpy.api.requests import decode, read_body
 from dkronpy.api.schedules import next_fires
 from dkronpy.api.shapes import JOB_FIELDS
-from dkronpy.api.sight import Sight
-from dkronpy.catalog.errors import EditConflict, JobError, Owned
 from dkronpy.catalog.mirror import Held
-from dkronpy.model.access import Access, Need
+from dkronpy.catalog.writing import EditConflict, JobError, Owned
+from dkronpy.model.access import Access, Need, refusals
 from dkronpy.model.calendar import Calendar, CalendarRecord, CalendarRevision
-from dkronpy.model.differences import differences
+from dkronpy.model.document import differences
 from dkronpy.model.fields import SpecError, validated
 from dkronpy.model.job import TIMING, Job
-from dkronpy.model.limits import refusals
-from dkronpy.model.requests.apply import ApplyRequest
+from dkronpy.model.requests import ApplyRequest
 from dkronpy.model.unknown_fields import unknown_fields
-from dkronpy.planning.calendar_input import prepared
+from dkronpy.planning.calendars import prepared
 from dkronpy.planning.exclusions import Exclusions
 from dkronpy.planning.fires import readable_schedule
 from dkronpy.schedule import ScheduleError
-from dkronpy.schedule.local_times import with_offsets
+from dkronpy.schedule.zones import with_offsets
 from dkronpy.store.contract import StoreError
 
 _AT_ONCE: Final = 25

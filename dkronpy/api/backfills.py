@@ -12,29 +12,27 @@ from aiohttp import web
 from pydantic import Field
 
 from dkronpy.api.access import by, needs
-from dkronpy.api.answers import answer
+from dkronpy.api.answers import Problem, answer, invalid
 from dkronpy.api.context import Context
-from dkronpy.api.errors import Problem, invalid
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import time_or_null
-from dkronpy.catalog.deleted_jobs import state_of
-from dkronpy.catalog.errors import RunsElsewhere
+from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.mirror import Held
+from dkronpy.catalog.writing import RunsElsewhere
 from dkronpy.history.contract import Query
 from dkronpy.model.access import Need
-from dkronpy.model.backfill import MAX_FIRES, Backfill, BackfillPolicy
 from dkronpy.model.document import Document
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import OF_FIRES, Execution
 from dkronpy.model.fields import CHOICE, SpecError, Time, validated
 from dkronpy.model.job import Job
+from dkronpy.model.records import MAX_FIRES, Backfill, BackfillPolicy
 from dkronpy.model.times import rfc3339
+from dkronpy.model.units import SECOND
 from dkronpy.model.unknown_fields import check_names
-from dkronpy.planning.backfill_selection import Past, Selection, TooManyFires, select_fires
-from dkronpy.planning.backfills import of_backfill, progress_of
+from dkronpy.planning.backfills import Past, Selection, TooManyFires, of_backfill, progress_of, select_fires
 from dkronpy.planning.backlog import is_decided
 from dkronpy.schedule import ScheduleError
-from dkronpy.schedule.local_times import with_offsets
+from dkronpy.schedule.zones import with_offsets
 
 MAX_PARALLEL: Final = 100
 _PAGE: Final = 1000

@@ -10,19 +10,17 @@ import msgspec
 from aiohttp import web
 
 from dkronpy.api.access import by, needs
-from dkronpy.api.answers import answer
+from dkronpy.api.answers import FieldError, Problem, answer
 from dkronpy.api.context import Context
-from dkronpy.api.errors import FieldError, Problem
 from dkronpy.api.requests import integer, json_object
 from dkronpy.api.schedules import DEFAULT_COUNT, MAX_COUNT
 from dkronpy.model.access import Need
 from dkronpy.model.calendar import Calendar, calendar_document
 from dkronpy.model.fields import SpecError, check_name, validated
 from dkronpy.model.unknown_fields import unknown_fields
-from dkronpy.planning.calendar_input import coverage, prepared
-from dkronpy.planning.calendar_times import excluded_times
+from dkronpy.planning.calendars import coverage, excluded_times, prepared
 from dkronpy.schedule import ScheduleError
-from dkronpy.schedule.local_times import with_offsets
+from dkronpy.schedule.zones import with_offsets
 
 _ANSWERED: Final = frozenset(("name", "holiday_days", "events", "warnings"))
 """The fields that only answers have. Clients may send them back."""

@@ -1,35 +1,69 @@
-"""/v1/channels: where notifications go. Their secrets can be written, but never read."""
+"""The routes of channels."""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from importlib.util import find_spec
 from typing import Any, Final
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api import errors
-from dkronpy.api.access import by, needs
+from dkronpy.api import answers
+from dkronpy.api.access import Sight, by, needs
 from dkronpy.api.answers import answer
-from dkronpy.api.channel_faults import channel_fault
 from dkronpy.api.context import Context
 from dkronpy.api.requests import json_object, name_in_path, present
 from dkronpy.api.shapes import time_or_null
-from dkronpy.api.sight import Sight
+from dkronpy.catalog.channels import Channels
+from dkronpy.catalog.mirror import Mirror
+from dkronpy.config import Settings
 from dkronpy.model.access import Need
 from dkronpy.model.activity import Action, Kind
-from dkronpy.model.channel import Channel, ChannelRecord, Rule
+from dkronpy.model.channel import Channel, ChannelRecord, Rule, notifier_fault
 from dkronpy.model.channel_secrets import SECRETS
 from dkronpy.model.fields import SpecError
 from dkronpy.model.notification import OWNER, Notification, Outage, Problem, Subject
-from dkronpy.model.packaged import NOTIFIERS
-from dkronpy.notify.errors import NotSent
+from dkronpy.model.processors import NOTIFIERS
 from dkronpy.notify.facts import Facts, JobFacts
-from dkronpy.notify.payload import payload
-from dkronpy.notify.template import TemplateError, content_type, render
+from dkronpy.notify.http import NotSent
+from dkronpy.notify.webhook import TemplateError, content_type, payload, render
 from dkronpy.notify.writing import write
-from dkronpy.planning.recipients import selects
+from dkronpy.planning.notifications import selects
+
+# ---- Why channels can't send, as far as that is known without sending.
+
+
+def channel_fault(name: str, record: ChannelRecord, channels: Channels, settings: Settings) -> str:
+    """Return why this server can't send to a channel, and the fix; an empty text if nothing speaks against it."""
+    if (fault := channels.fault(name, record)) is not None:
+        return fault
+    channel = record.channel
+    if channel.notifier:
+        return notifier_fault(channel.notifier)
+    if channel.mail is not None and not channel.mail.host:
+        from dkronpy.notify.mail import server_of  # loads much that other channels don't need
+
+        try:
+            server_of(channel.mail, settings)
+        except NotSent as error:
+            return str(error)
+    if channel.apprise and find_spec("apprise") is None:
+        return "Apprise is not installed on this server: pip install 'dkronpy[apprise]'"
+    return ""
+
+
+def channel_faults(mirror: Mirror, channels: Channels, settings: Settings) -> list[str]:
+    """Return a message for each channel to which this server can't send."""
+    return [
+        f"channel {name} can't send: {fault}"
+        for name, held in sorted(mirror.channels.items())
+        if (fault := channel_fault(name, held.value, channels, settings))
+    ]
+
+
+# ---- /v1/channels: where notifications go. Their secrets can be written, but never read.
 
 PATIENCE: Final = 25
 """Seconds to wait for a test message. Clients usually wait for 30 s."""
@@ -75,7 +109,7 @@ class ChannelRoutes:
         """Create or replace a channel. With `?dry_run`, only check it and say what would change."""
         name = name_in_path(request, "channel")
         if name == OWNER:
-            raise errors.invalid(("name", f"{OWNER!r} stands for the owner_email of each job: choose another name"))
+            raise answers.invalid(("name", f"{OWNER!r} stands for the owner_email of each job: choose another name"))
         dry_run = present(request, "dry_run")
         data = await json_object(request)
         change = await self._channels.put(name, data, by=by(request), check=_check_body, dry_run=dry_run)
@@ -99,16 +133,16 @@ class ChannelRoutes:
             async with asyncio.timeout(PATIENCE):
                 await self._messenger.send(f"test-{now}", _test_message(name, now, by(request)))
         except NotSent as error:
-            raise errors.Problem(502, str(error)) from None
+            raise answers.Problem(502, str(error)) from None
         except TimeoutError:
-            raise errors.Problem(502, f"{record.channel.target} did not accept it within {PATIENCE} s") from None
+            raise answers.Problem(502, f"{record.channel.target} did not accept it within {PATIENCE} s") from None
         return answer(request, self._shape(name, record, self._context.sight(request)))
 
     def _held(self, request: web.Request) -> tuple[str, ChannelRecord]:
         name = request.match_info["channel"]
         held = self._mirror.channels.get(name)
         if held is None:
-            raise errors.Problem(404, f"there is no channel {name[:80]!r}")
+            raise answers.Problem(404, f"there is no channel {name[:80]!r}")
         return name, held.value
 
     def _shape(self, name: str, record: ChannelRecord, sight: Sight) -> dict[str, Any]:

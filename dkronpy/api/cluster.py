@@ -1,25 +1,32 @@
-"""The node and its cluster: index, leader, members, draining nodes, leaving the cluster, and the pause."""
+"""The routes of the cluster as a whole: members, keys and settings."""
 
 from __future__ import annotations
 
-from typing import Any
+from collections.abc import Awaitable, Callable
+from typing import Any, Final
 
 import msgspec
 from aiohttp import web
 
 from dkronpy import __version__
 from dkronpy.api.access import EVERYBODY, by, caller, needs
-from dkronpy.api.answers import answer
-from dkronpy.api.context import Context
-from dkronpy.api.errors import Problem, invalid
+from dkronpy.api.answers import Problem, answer, invalid
+from dkronpy.api.context import Context, Keyring
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import MemberShape, member_shape, time_or_null
+from dkronpy.config.values import parse_key
+from dkronpy.gossip.gossip import KeyReport
 from dkronpy.model.access import OF_ALL, OF_JOB, Need
 from dkronpy.model.activity import Action, Kind
+from dkronpy.model.environment import secrets_in
+from dkronpy.model.fields import SpecError, validated
 from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.records import Pause
+from dkronpy.model.records import ClusterSettings, Pause
+from dkronpy.model.unknown_fields import check_names
 from dkronpy.schedule import local_zone
 from dkronpy.web.routes import redirect, wants_page
+
+# ---- The node and its cluster: index, leader, members, draining nodes, leaving the cluster, and the pause.
 
 MAX_REASON = 1000
 """The most characters in the reason for a pause."""
@@ -193,3 +200,121 @@ def pause_shape(pause: Pause | None) -> dict[str, Any]:
     if pause is None or not pause.holds:
         return {"paused": False}
     return {"paused": True, "since": time_or_null(pause.since), "reason": pause.reason, "by": pause.by}
+
+
+# ---- /v1/keyring: list, install, use and remove gossip keys on all nodes at once.
+#
+# Keys are only sent in bodies, never in URLs, and are not logged. Even listing them requires a token with the scope
+# `write`.
+
+PATH: Final = "/v1/keyring"
+
+
+class KeyringRoutes:
+    def __init__(self, context: Context) -> None:
+        self._cluster = context.services.cluster
+        self._channels = context.services.channels
+        self._acts = context.services.acts
+        self._secrets = context.services.secrets
+
+    def routes(self) -> list[web.RouteDef]:
+        return [
+            web.get(PATH, self.all),
+            web.post(f"{PATH}/install", self.install),
+            web.post(f"{PATH}/use", self.use),
+            web.post(f"{PATH}/remove", self.remove),
+        ]
+
+    @needs(Need.ADMIN)
+    async def all(self, request: web.Request) -> web.Response:
+        keyring = self._keyring()
+        self._note(request, Action.READ)
+        return answer(request, _key_report(await keyring.list_keys()))
+
+    @needs(Need.ADMIN)
+    async def install(self, request: web.Request) -> web.Response:
+        return await self._change(request, self._keyring().install_key, Action.CREATED)
+
+    @needs(Need.ADMIN)
+    async def use(self, request: web.Request) -> web.Response:
+        return await self._change(request, self._keyring().use_key, Action.USED)
+
+    @needs(Need.ADMIN)
+    async def remove(self, request: web.Request) -> web.Response:
+        """The store may still have secrets that only this key opens."""
+        keyring = self._keyring()
+        await self._channels.seal_again()
+        await self._secrets.seal_again()
+        return await self._change(request, keyring.remove_key, Action.DELETED)
+
+    def _keyring(self) -> Keyring:
+        keyring = self._cluster.keyring()
+        if keyring is None:
+            raise Problem(409, "gossip is not encrypted in this cluster: start every node with the same --encrypt")
+        return keyring
+
+    async def _change(
+        self, request: web.Request, change: Callable[[bytes], Awaitable[KeyReport]], action: Action
+    ) -> web.Response:
+        text = (await json_object(request)).get("key")
+        try:
+            key = parse_key(text) if isinstance(text, str) else b""
+        except ValueError as error:
+            raise invalid(("key", str(error))) from None
+        if not key:
+            raise invalid(("key", "must be a key in base64, as dkron keygen prints it"))
+        self._note(request, action)
+        return answer(request, _key_report(await change(key)))
+
+    def _note(self, request: web.Request, action: Action) -> None:
+        self._acts.note(by(request), action, Kind.KEYRING)
+
+
+def _key_report(report: KeyReport) -> dict[str, Any]:
+    return {
+        "complete": report.complete,
+        "members": report.members,
+        "answered": report.answered,
+        "errors": report.errors,
+        "keys": report.keys,
+        "primary": report.primary,
+    }
+
+
+# ---- /v1/settings: settings that apply to the whole cluster.
+
+
+class SettingsShape(msgspec.Struct, frozen=True):
+    """`env` is in the environment of every run."""
+
+    env: dict[str, str]
+    updated_at: str | None
+    updated_by: str
+
+
+class SettingsRoutes:
+    def __init__(self, context: Context) -> None:
+        self._mirror = context.services.mirror
+        self._controls = context.services.controls
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get("/v1/settings", self.get), web.put("/v1/settings", self.put)]
+
+    @needs(Need.VIEW_ALL)
+    async def get(self, request: web.Request) -> web.Response:
+        held = self._mirror.settings
+        return answer(request, _settings_json(ClusterSettings() if held is None else held.value))
+
+    @needs(Need.ADMIN)
+    async def put(self, request: web.Request) -> web.Response:
+        """Replace all settings. They apply to executions that are ordered from now on."""
+        body = await json_object(request)
+        check_names(body, ("env",))
+        env = validated(ClusterSettings, body).env
+        if named := [name for name, text in env.items() if secrets_in(text)]:
+            raise SpecError([(f"env.{name}", "can't be a secret, because every run gets it") for name in named])
+        return answer(request, _settings_json(await self._controls.put_settings(env, by=by(request))))
+
+
+def _settings_json(settings: ClusterSettings) -> SettingsShape:
+    return SettingsShape(settings.env, time_or_null(settings.since), settings.by)

@@ -1,23 +1,127 @@
-"""The objects that all resources of the API share."""
+"""What all resources of the API share."""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from typing import Protocol
 
 from aiohttp import web
 
-from dkronpy.api.access import caller
-from dkronpy.api.errors import no_job
+from dkronpy.api.access import Sight, Sights, caller
+from dkronpy.api.answers import no_job
 from dkronpy.api.execution_reader import ExecutionReader
 from dkronpy.api.job_json import JobJson
-from dkronpy.api.services import Services
-from dkronpy.api.sight import Sight, Sights
 from dkronpy.api.streams import Streams
-from dkronpy.catalog.mirror import Held
+from dkronpy.catalog.accounts import Roles, Sessions, Tokens
+from dkronpy.catalog.acts import Acts
+from dkronpy.catalog.calendars import Calendars
+from dkronpy.catalog.channels import Channels
+from dkronpy.catalog.concurrency_groups import ConcurrencyGroups
+from dkronpy.catalog.controls import Controls
+from dkronpy.catalog.external_runs import Pings, Records
+from dkronpy.catalog.jobs import Jobs
+from dkronpy.catalog.links import Links
+from dkronpy.catalog.mirror import Held, Mirror
+from dkronpy.catalog.output_feed import OutputFeed
+from dkronpy.catalog.requests import Backfills, Requests
+from dkronpy.catalog.secrets import Secrets
+from dkronpy.config import Settings
+from dkronpy.gossip.gossip import KeyReport
+from dkronpy.history.contract import History
+from dkronpy.metrics import Metrics
 from dkronpy.model.access import Need
 from dkronpy.model.calendar import Calendar
 from dkronpy.model.job import Job
+from dkronpy.model.member import Member, Peer
+from dkronpy.model.records import SourceReport
+from dkronpy.notify.messenger import Messenger
 from dkronpy.planning.exclusions import Exclusions
+
+# ---- The parts of the agent that the API uses.
+
+
+class Keyring(Protocol):
+    """Manages the gossip keys of all nodes. Each report says which nodes took part."""
+
+    async def list_keys(self) -> KeyReport: ...
+
+    async def install_key(self, key: bytes) -> KeyReport: ...
+
+    async def use_key(self, key: bytes) -> KeyReport: ...
+
+    async def remove_key(self, key: bytes) -> KeyReport: ...
+
+
+class Cluster(Protocol):
+    """The cluster as this node sees it."""
+
+    def members(self) -> Sequence[Member]:
+        """Return every known member, including this node."""
+        ...
+
+    def leader(self) -> str | None:
+        """Return the name of the leader; None if there is none."""
+        ...
+
+    def leading(self) -> bool:
+        """Whether this node leads now."""
+        ...
+
+    def peers(self) -> Sequence[Peer]:
+        """Return the servers that take part in the election."""
+        ...
+
+    def keyring(self) -> Keyring | None:
+        """Return the cluster's keys; None if gossip is not encrypted."""
+        ...
+
+    def stopping(self) -> bool:
+        """Whether this node has been asked to stop."""
+        ...
+
+    async def leave(self) -> None:
+        """Leave the cluster and stop. Returns before this is complete."""
+        ...
+
+
+@dataclass(frozen=True)
+class Services:
+    """The API calls `settings` for each request, because a reload may replace them (tokens, tags). `now` returns ns
+    since the epoch. `faults` returns this node's current problems, and `warnings` those that it will soon have. While
+    the store is unavailable, `stale_since` returns the time (ns) when the mirror was last up to date; otherwise
+    None."""
+
+    settings: Callable[[], Settings]
+    mirror: Mirror
+    jobs: Jobs
+    requests: Requests
+    records: Records
+    pings: Pings
+    backfills: Backfills
+    links: Links
+    calendars: Calendars
+    channels: Channels
+    secrets: Secrets
+    messenger: Messenger
+    groups: ConcurrencyGroups
+    controls: Controls
+    acts: Acts
+    sessions: Sessions
+    roles: Roles
+    tokens: Tokens
+    history: History
+    cluster: Cluster
+    feed: OutputFeed
+    metrics: Metrics
+    now: Callable[[], int]
+    faults: Callable[[], Sequence[str]]
+    warnings: Callable[[], Sequence[str]]
+    stale_since: Callable[[], int | None]
+    sources: Callable[[], Sequence[SourceReport]]
+
+
+# ---- The objects that all resources of the API share.
 
 
 @dataclass(frozen=True, slots=True)

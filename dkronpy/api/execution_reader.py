@@ -12,12 +12,11 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.api.errors import invalid
-from dkronpy.catalog.deleted_jobs import DeletedJobs
+from dkronpy.api.answers import invalid
+from dkronpy.catalog.job_names import DeletedJobs
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.output_feed import OutputFeed
-from dkronpy.history.contract import History, Output, Query
-from dkronpy.history.cursor import decode_cursor, encode_cursor
+from dkronpy.history.contract import History, Output, Query, decode_cursor, encode_cursor
 from dkronpy.history.rules import deleted, newest_first
 from dkronpy.history.search import EVERYTHING, Criteria, filtered, search
 from dkronpy.model.execution import Execution, State, parse_execution_id

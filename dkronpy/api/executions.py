@@ -1,29 +1,60 @@
-"""Executions: list, read and kill them, and delete a job's finished ones."""
+"""The routes of executions."""
 
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.access import by, needs
-from dkronpy.api.answers import answer, answer_bytes
+from dkronpy.api.access import Sight, by, needs
+from dkronpy.api.answers import Problem, answer, answer_bytes, invalid, no_execution
 from dkronpy.api.context import Context
-from dkronpy.api.errors import Problem, invalid, no_execution
-from dkronpy.api.last_lines import last_lines
+from dkronpy.api.execution_reader import ExecutionReader
 from dkronpy.api.requests import duration, etag, integer, present, tags, time
-from dkronpy.api.shapes import ExecutionShape, execution_shape, without_output
-from dkronpy.catalog.deleted_jobs import state_of
-from dkronpy.catalog.job_names import job_name
+from dkronpy.api.shapes import ExecutionShape, execution_shape, text_of, without_output
+from dkronpy.catalog.job_names import job_name, state_of
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.history.contract import Query
 from dkronpy.history.search import Criteria
 from dkronpy.model.access import Need
 from dkronpy.model.execution import Execution, State
+from dkronpy.model.order import Key
 from dkronpy.model.times import rfc3339
+
+# ---- The last line of an execution's output, which often says best why it failed.
+
+_TAIL: Final = 2000
+"""How many bytes of the output are read."""
+_LONGEST: Final = 300
+"""The most characters of a line."""
+_ESCAPE: Final = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(?:\x07|\x1b\\)?|.)|[\x00-\x08\x0e-\x1f\x7f]")
+"""Terminal sequences (colours, titles) and control characters."""
+
+
+def last_line(text: str) -> str:
+    """Return the last line that is not blank, as a terminal would show it but without colours."""
+    for line in reversed(text.split("\n")):
+        shown = _ESCAPE.sub("", line.rstrip("\r").rpartition("\r")[2]).strip()
+        if shown:
+            return shown if len(shown) <= _LONGEST else shown[: _LONGEST - 1] + "…"
+    return ""
+
+
+async def last_lines(reader: ExecutionReader, sight: Sight, executions: Sequence[Execution]) -> dict[Key, str]:
+    """Return the last line of each execution's output; "" if it has none, or the caller may not see it."""
+    hidden = sight.hides_output(execution.job for execution in executions)
+    outputs = await reader.outputs([execution for execution in executions if execution.job not in hidden], _TAIL)
+    return {
+        execution.key: last_line(text_of(outputs[execution.key])) if execution.key in outputs else ""
+        for execution in executions
+    }
+
+
+# ---- Executions: list, read and kill them, and delete a job's finished ones.
 
 DEFAULT_LIMIT: Final = 100
 """How many executions a list has by default."""

@@ -9,24 +9,23 @@ import msgspec
 from aiohttp import web
 
 from dkronpy.api.access import needs
-from dkronpy.api.answers import answer
+from dkronpy.api.answers import answer, invalid
 from dkronpy.api.context import Context
-from dkronpy.api.errors import invalid
 from dkronpy.api.explain_records import Moment, Moments, by_run, due_time
 from dkronpy.api.explain_words import Told, Verdict, no_fire, no_job, of_run, paused, person, standing, tags_of
 from dkronpy.api.graph import counting
 from dkronpy.api.requests import integer, switch, time
 from dkronpy.api.shapes import ExecutionShape, execution_shape, time_or_null, without_output
-from dkronpy.catalog.deleted_jobs import state_of
+from dkronpy.catalog.job_names import state_of
 from dkronpy.history.contract import Query
 from dkronpy.model.access import Need
-from dkronpy.model.duration import SECOND, format_duration
 from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.explanation import NO_NODE, advice
 from dkronpy.model.job import CatchupPolicy, Concurrency, Edit, Job
 from dkronpy.model.records import Pause
 from dkronpy.model.times import rfc3339
-from dkronpy.notify.times import Clock, clock_in
+from dkronpy.model.units import SECOND, format_duration
+from dkronpy.notify.message import Clock, clock_in
 from dkronpy.planning.backlog import is_decided
 from dkronpy.planning.fires import last_fire, next_fire, readable_schedule
 from dkronpy.planning.missing_nodes import last_node, listed, unable

@@ -9,9 +9,9 @@ from typing import Final
 
 from dkronpy.api.context import Context
 from dkronpy.history.contract import Query
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Execution, State, Trigger
 from dkronpy.model.job import Edit, Job
+from dkronpy.model.units import SECOND
 from dkronpy.planning.backlog import edit_in_force
 from dkronpy.planning.elsewhere import MAX_EARLY
 from dkronpy.planning.fires import next_fire, readable_schedule

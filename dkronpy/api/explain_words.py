@@ -11,14 +11,13 @@ from dkronpy.api.access import ANONYMOUS
 from dkronpy.api.graph import follows
 from dkronpy.api.schedules import description
 from dkronpy.model.dependency import Dependency
-from dkronpy.model.duration import SECOND, format_duration
-from dkronpy.model.execution import Execution, Reason, State, Trigger
+from dkronpy.model.execution import Execution, ParentRun, Reason, State, Trigger
 from dkronpy.model.explanation import EARLIER, NEWER, VERBS, advice, why
 from dkronpy.model.job import Edit, Job
-from dkronpy.model.parent_run import ParentRun
 from dkronpy.model.records import Pause
-from dkronpy.notify.problems import failure
-from dkronpy.notify.times import Clock, span
+from dkronpy.model.units import SECOND, format_duration
+from dkronpy.notify.message import Clock, span
+from dkronpy.notify.one_job import failure
 from dkronpy.planning.backlog import fire_between
 from dkronpy.planning.fires import readable_schedule
 from dkronpy.planning.run import Run

@@ -1,21 +1,126 @@
-"""GET /v1/folders: by what jobs can be sorted, with the number of jobs in each folder."""
+"""Sorts jobs into folders, and filters them."""
 
 from __future__ import annotations
 
 import asyncio
+import re
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Mapping
+from typing import Final
 
 import msgspec
 from aiohttp import web
 
 from dkronpy.api.access import needs
-from dkronpy.api.answers import answer
+from dkronpy.api.answers import answer, invalid
 from dkronpy.api.context import Context
-from dkronpy.api.job_filters import selected
-from dkronpy.api.job_folders import Folders, folders_by
+from dkronpy.api.requests import switch
+from dkronpy.catalog.job_names import open_runs, state_of
+from dkronpy.catalog.mirror import Held, Mirror
 from dkronpy.model.access import Need
-from dkronpy.model.job import Job
+from dkronpy.model.job import Job, JobStatus
+
+# ---- Sorts jobs into folders: by their name's prefix, owner, tags, concurrency groups, calendars or metadata.
+
+_METADATA: Final = re.compile(r"metadata\[(.+)\]", re.DOTALL)
+_SEPARATOR: Final = re.compile(r"[-_]")
+Folders = Callable[[Job], Iterable[str]]
+"""Returns the names of a job's folders; none if the job is in no folder."""
+
+_BY: Final[Mapping[str, Folders]] = {
+    "owner": lambda job: (job.owner,) if job.owner else (),
+    "tag": lambda job: tuple(f"{key}={value}" for key, value in job.tags.items()),
+    "group": lambda job: job.concurrency_groups,
+    "calendar": lambda job: job.calendars,
+    "metadata": lambda job: tuple(job.metadata),
+}
+
+
+def folders_by(by: str, names: Iterable[str]) -> Folders:
+    """Return the function that sorts jobs `by` one of their properties. `names` are those of all jobs. Raises Problem
+    400."""
+    if by == "name":
+        shared = {prefix for prefix, count in Counter(map(_prefix, names)).items() if count > 1 and prefix}
+        return lambda job: (prefix,) if (prefix := _prefix(job.name)) in shared else ()
+    if (found := _BY.get(by)) is not None:
+        return found
+    if (entry := _METADATA.fullmatch(by)) is not None:
+        key = entry[1]
+        return lambda job: (value,) if (value := job.metadata.get(key, "")) else ()
+    raise invalid(("by", f"must be name, {', '.join(_BY)} or metadata[KEY], not {by[:40]!r}"))
+
+
+def _prefix(name: str) -> str:
+    """Return the name up to its first `-` or `_`."""
+    return _SEPARATOR.split(name, maxsplit=1)[0]
+
+
+# ---- Selects jobs by the filters of a query, for `/v1/jobs` and `/v1/folders`.
+
+_UNTRIGGERED: Final = "untriggered"
+_STATUSES: Final = {_UNTRIGGERED: JobStatus.UNTRIGGERED} | {str(status): status for status in JobStatus if status}
+_ENTRY: Final = re.compile(r"(tags|metadata)\[(.+)\]", re.DOTALL)
+_Test = Callable[[Job], bool]
+
+
+def selected(request: web.Request, context: Context) -> list[Held[Job]]:
+    """Return the jobs that the caller may see and that match all filters in the query, sorted by name. Raises Problem
+    400."""
+    found = context.jobs(request)
+    tests = [*_texts(request), *_states(request, context.services.mirror)]
+    if words := request.query.get("search", "").lower().split():
+        tests.append(lambda job: _has_all(context.job_json.text(job), words))
+    return [held for held in found if all(test(held.value) for test in tests)] if tests else found
+
+
+def _texts(request: web.Request) -> list[_Test]:
+    """Return the tests of what users have written into the jobs."""
+    query = request.query
+    tests: list[_Test] = []
+    if part := query.get("q", "").lower():
+        tests.append(lambda job: part in job.name or part in job.displayname.lower())
+    if owner := query.get("owner", ""):
+        tests.append(lambda job: job.owner == owner)
+    if group := query.get("group", ""):
+        tests.append(lambda job: group in job.concurrency_groups)
+    if calendar := query.get("calendar", ""):
+        tests.append(lambda job: calendar in job.calendars)
+    for parameter, value in query.items():
+        if (entry := _ENTRY.fullmatch(parameter)) is not None:
+            tests.append(_has_entry(entry[1], entry[2], value))
+    return tests
+
+
+def _states(request: web.Request, mirror: Mirror) -> list[_Test]:
+    """Return the tests of how the jobs are doing."""
+    tests: list[_Test] = []
+    if text := request.query.get("status", ""):
+        if text not in _STATUSES:
+            raise invalid(("status", f"must be one of {', '.join(_STATUSES)}, not {text[:40]!r}"))
+        status = _STATUSES[text]
+        tests.append(lambda job: state_of(mirror, job.name).status is status)
+    if (disabled := switch(request, "disabled")) is not None:
+        tests.append(lambda job: job.disabled is disabled)
+    if (outage := switch(request, "outage")) is not None:
+        tests.append(lambda job: (job.name in mirror.outages) is outage)
+    for parameter, waits in (("running", False), ("waiting", True)):
+        if (wanted := switch(request, parameter)) is not None:
+            busy = {name for name in mirror.executions if any(run.waits is waits for run in open_runs(mirror, name))}
+            tests.append(lambda job, busy=busy, wanted=wanted: (job.name in busy) is wanted)
+    return tests
+
+
+def _has_all(text: str, words: list[str]) -> bool:
+    return all(word in text for word in words)
+
+
+def _has_entry(table: str, key: str, value: str) -> _Test:
+    if table == "tags":
+        return lambda job: job.tags.get(key) == value
+    return lambda job: job.metadata.get(key) == value
+
+
+# ---- GET /v1/folders: by what jobs can be sorted, with the number of jobs in each folder.
 
 
 class FolderShape(msgspec.Struct, frozen=True, gc=False):

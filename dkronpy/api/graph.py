@@ -9,17 +9,16 @@ from typing import Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.access import needs
+from dkronpy.api.access import Sight, needs
 from dkronpy.api.answers import answer
 from dkronpy.api.context import Context
 from dkronpy.api.shapes import ParentRunShape, parent_runs
-from dkronpy.api.sight import Sight
-from dkronpy.catalog.deleted_jobs import open_runs, state_of
+from dkronpy.catalog.job_names import open_runs, state_of
 from dkronpy.model.access import Need
 from dkronpy.model.dependency import Dependency, Outcome
-from dkronpy.model.duration import format_duration
+from dkronpy.model.execution import ParentRun
 from dkronpy.model.job import Job, JobState
-from dkronpy.model.parent_run import ParentRun
+from dkronpy.model.units import format_duration
 
 _OUTCOMES: Final = {Outcome.SUCCESS: "success", Outcome.FAILURE: "failure", Outcome.COMPLETION: "run"}
 

@@ -7,13 +7,11 @@ from typing import Any, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.access import by, needs
-from dkronpy.api.answers import answer
+from dkronpy.api.access import Sight, by, needs
+from dkronpy.api.answers import Problem, answer, invalid
 from dkronpy.api.context import Context
-from dkronpy.api.errors import Problem, invalid
 from dkronpy.api.requests import json_object, present
 from dkronpy.api.shapes import time_or_null
-from dkronpy.api.sight import Sight
 from dkronpy.model.access import Need
 from dkronpy.model.execution import Execution
 from dkronpy.model.fields import MAX_TEXT, check_group_name

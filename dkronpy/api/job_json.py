@@ -7,14 +7,13 @@ from collections.abc import AsyncIterator, Callable, Iterable, Sequence, Set
 from dataclasses import dataclass
 from typing import Final, TypeVar
 
+from dkronpy.api.access import Sight
 from dkronpy.api.answers import encode
 from dkronpy.api.shapes import job_shape
-from dkronpy.api.sight import Sight
-from dkronpy.catalog.deleted_jobs import open_runs, state_of
+from dkronpy.catalog.job_names import open_runs, state_of
 from dkronpy.catalog.mirror import Change, Held, Mirror
 from dkronpy.model.job import Job, JobState
-from dkronpy.planning.early import early_fires
-from dkronpy.planning.exclusions import Exclusions
+from dkronpy.planning.exclusions import Exclusions, early_fires
 from dkronpy.planning.fires import readable_schedule
 from dkronpy.schedule import Schedule
 

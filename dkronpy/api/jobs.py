@@ -11,25 +11,23 @@ import msgspec
 from aiohttp import web
 
 from dkronpy.api.access import by, check_environment, needs, writable
-from dkronpy.api.answers import answer_bytes, encode
+from dkronpy.api.answers import FieldError, answer_bytes, encode, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.definitions import checked_job, merged, name_in, warnings_of
-from dkronpy.api.errors import FieldError, invalid
-from dkronpy.api.job_filters import selected
-from dkronpy.api.job_folders import folders_by
+from dkronpy.api.folders import folders_by, selected
 from dkronpy.api.job_json import NEVER, unhurried
 from dkronpy.api.requests import etag, expected_revision, integer, json_body, json_object, present
 from dkronpy.api.shapes import JOB_FIELDS, triggered
-from dkronpy.catalog.deleted_jobs import state_of
+from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.jobs import Written, parent_errors
 from dkronpy.catalog.mirror import Held
 from dkronpy.model.access import Need
 from dkronpy.model.job import Job
 from dkronpy.model.parameter import given
 from dkronpy.model.records import TriggerRecord
-from dkronpy.model.requests.trigger import TriggerSpec, parse_trigger, to_trigger
+from dkronpy.model.requests import TriggerSpec, parse_trigger, to_trigger
 from dkronpy.model.unknown_fields import unknown_fields
-from dkronpy.schedule.local_times import with_offsets
+from dkronpy.schedule.zones import with_offsets
 
 _ANSWERED: Final = frozenset((*JOB_FIELDS, "run", "warnings"))
 """The fields of answers, which clients may send back."""

@@ -10,14 +10,14 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.api.sight import Sight
-from dkronpy.catalog.deleted_jobs import DeletedJobs
+from dkronpy.api.access import Sight
+from dkronpy.catalog.job_names import DeletedJobs
 from dkronpy.catalog.mirror import Change, Mirror
 from dkronpy.history.contract import History, Query
 from dkronpy.history.rules import deleted
 from dkronpy.model.access import Need
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Execution, State
+from dkronpy.model.units import SECOND
 
 MINUTES: Final = 1440
 MINUTE: Final = 60 * SECOND

@@ -13,16 +13,15 @@ import msgspec
 from aiohttp import web
 
 from dkronpy.api.access import by, check_environment, needs
-from dkronpy.api.answers import answer
+from dkronpy.api.answers import Problem, answer
 from dkronpy.api.context import Context
-from dkronpy.api.errors import Problem
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import time_or_null, triggered
 from dkronpy.catalog.links import LinkExpired, LinkNotFound
 from dkronpy.model.access import Need
+from dkronpy.model.credentials import Link
 from dkronpy.model.fields import validated
-from dkronpy.model.link import Link
-from dkronpy.model.requests.trigger import LinkSpec
+from dkronpy.model.requests import LinkSpec
 from dkronpy.model.times import rfc3339
 
 log = logging.getLogger(__name__)

@@ -1,4 +1,4 @@
-"""/v1/nodes: the nodes, the number of their executions, and the jobs that can run on them."""
+"""The routes that say what nodes have: executions, executors and job directories."""
 
 from __future__ import annotations
 
@@ -8,18 +8,22 @@ from typing import Any, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.access import needs
-from dkronpy.api.answers import answer
+from dkronpy.api.access import Sight, needs
+from dkronpy.api.answers import Problem, answer
 from dkronpy.api.context import Context
-from dkronpy.api.errors import Problem
 from dkronpy.api.job_json import unhurried
 from dkronpy.api.requests import integer, tags
 from dkronpy.api.shapes import DrainShape, time_or_null
-from dkronpy.api.sight import Sight
+from dkronpy.config.keys import suggestion
 from dkronpy.model.access import Need
 from dkronpy.model.execution import State
+from dkronpy.model.executors import known
 from dkronpy.model.member import Member
+from dkronpy.model.options import Description
+from dkronpy.model.records import SourceReport, SourceState
 from dkronpy.planning.targeting import able, matching
+
+# ---- /v1/nodes: the nodes, the number of their executions, and the jobs that can run on them.
 
 MAX_NAMES: Final = 1000
 
@@ -109,3 +113,73 @@ class NodeRoutes:
             )
             for member in members
         ]
+
+
+# ---- /v1/executors: what jobs can run, with the options of each, and where.
+
+
+class ExecutorRoutes:
+    def __init__(self, context: Context) -> None:
+        self._cluster = context.services.cluster
+
+    def routes(self) -> list[web.RouteDef]:
+        return [
+            web.get("/v1/executors", self.all),
+            web.get("/v1/executors/{executor}", self.get),
+        ]
+
+    @needs(Need.SIGN_IN)
+    async def all(self, request: web.Request) -> web.Response:
+        return answer(request, [self._shape(description) for _, description in sorted(known().items())])
+
+    @needs(Need.SIGN_IN)
+    async def get(self, request: web.Request) -> web.Response:
+        name = request.match_info["executor"]
+        description = known().get(name)
+        if description is None:
+            meant = suggestion(name[:80], known())
+            raise Problem(404, f"there is no executor {name[:80]!r}{meant}: GET /v1/executors lists them")
+        return answer(request, self._shape(description))
+
+    def _shape(self, executor: Description) -> dict[str, Any]:
+        nodes = [node.name for node in self._cluster.members() if node.alive and node.can_run(executor.name)]
+        return {**executor.shown(), "nodes": sorted(nodes)}
+
+
+# ---- /v1/sources: this server's job directory and its state.
+
+
+class SourceShape(msgspec.Struct, frozen=True):
+    directory: str
+    state: SourceState
+    looked_at: str | None
+    digest: str
+    files: tuple[str, ...]
+    jobs: tuple[str, ...]
+    problems: tuple[str, ...]
+    warnings: tuple[str, ...]
+
+
+class SourceRoutes:
+    def __init__(self, context: Context) -> None:
+        self._sources = context.services.sources
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get("/v1/sources", self.all)]
+
+    @needs(Need.VIEW_ALL)
+    async def all(self, request: web.Request) -> web.Response:
+        return answer(request, [_shape(report) for report in self._sources()])
+
+
+def _shape(report: SourceReport) -> SourceShape:
+    return SourceShape(
+        directory=report.directory,
+        state=report.state,
+        looked_at=time_or_null(report.at),
+        digest=report.digest,
+        files=report.files,
+        jobs=report.jobs,
+        problems=report.problems,
+        warnings=report.warnings,
+    )

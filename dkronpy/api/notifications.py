@@ -1,24 +1,34 @@
-"""/v1/notifications: what was sent to the channels, and what is still on its way."""
+"""The routes that say what was sent, and who would be told."""
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.access import needs
-from dkronpy.api.answers import answer
+from dkronpy.api.access import Sight, needs
+from dkronpy.api.answers import answer, invalid
+from dkronpy.api.channels import channel_fault
 from dkronpy.api.context import Context
-from dkronpy.api.requests import integer, time
+from dkronpy.api.definitions import name_in
+from dkronpy.api.requests import integer, json_object, time
 from dkronpy.api.shapes import time_or_null
-from dkronpy.api.sight import Sight
-from dkronpy.catalog.job_names import job_name
+from dkronpy.catalog.job_names import find_job, job_name
 from dkronpy.model.access import Need
-from dkronpy.model.notification import Notification, Problem, Subject
+from dkronpy.model.channel import Channel, ChannelRecord
+from dkronpy.model.fields import validated
+from dkronpy.model.job import Job
+from dkronpy.model.notification import OWNER, Event, Notification, Problem, Subject
 from dkronpy.notify.facts import Facts, JobFacts
+from dkronpy.notify.http import NotSent
+from dkronpy.notify.mail import addresses, server_of
 from dkronpy.notify.writing import write
-from dkronpy.planning.notifications import MAX_KEPT
+from dkronpy.planning.notifications import MAX_KEPT, recipients, selects
+from dkronpy.reports.receivers import CRONITOR, MAIL, WEB_HOOK, told_at_end
+
+# ---- /v1/notifications: what was sent to the channels, and what is still on its way.
 
 DEFAULT: Final = 100
 
@@ -140,3 +150,156 @@ def _subject(subject: Subject) -> SubjectShape:
         node=outage.node,
         detail=outage.detail,
     )
+
+
+# ---- Who is told about a job, about several jobs, or about one that is being written.
+#
+# The answers follow the rules by which the leader picks channels.
+
+MAX_JOBS: Final = 200
+_FIELDS: Final = ("notify", "tags", "metadata", "concurrency_groups", "owner", "owner_email")
+"""The fields that decide who is told about a job. Its name does, too."""
+_EVENTS: Final = {
+    Event.FAILURE: "when it fails",
+    Event.RECOVERY: "when it works again",
+    Event.UNUSUAL: "when a run looks unusual",
+}
+_REPORTS: Final = {MAIL: "the owner by mail", WEB_HOOK: "a web hook", CRONITOR: "Cronitor"}
+
+
+class RecipientShape(msgspec.Struct, frozen=True):
+    """A channel, or `owner`. `fault` says why it can't be used."""
+
+    channel: str
+    type: str
+    target: str
+    fault: str
+
+
+class RecipientsShape(msgspec.Struct, frozen=True):
+    """`chosen_by` is `job`, `rule` or `default`. `reports` names what the servers' settings send after every run."""
+
+    description: str
+    chosen_by: str
+    recipients: list[RecipientShape]
+    reports: list[str]
+
+
+class _Channels(NamedTuple):
+    """The channels by name, and what the answers show of each."""
+
+    channels: dict[str, Channel]
+    recipients: dict[str, RecipientShape]
+
+
+class RecipientRoutes:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._services = context.services
+
+    def routes(self) -> list[web.RouteDef]:
+        return [
+            web.get("/v1/jobs/{job}/recipients", self.of_job),
+            web.get("/v1/recipients", self.of_jobs),
+            web.post("/v1/notifications/preview", self.preview),
+        ]
+
+    @needs(Need.VIEW)
+    async def of_job(self, request: web.Request) -> web.Response:
+        job = self._context.held(request.match_info["job"]).value
+        return answer(request, self._shape(job, self._channels()))
+
+    @needs(Need.VIEW)
+    async def of_jobs(self, request: web.Request) -> web.Response:
+        """Return who is told about each of several jobs. Unknown jobs are left out."""
+        names = dict.fromkeys(request.query.getall("job", ()))
+        if len(names) > MAX_JOBS:
+            raise invalid(("job", f"at most {MAX_JOBS} jobs are allowed in one request"))
+        found = {name: find_job(self._services.mirror, name) for name in names}
+        channels, sight = self._channels(), self._context.sight(request)
+        return answer(
+            request,
+            {
+                name: self._shape(job.value, channels)
+                for name, job in found.items()
+                if job and sight.sees(job.value.name)
+            },
+        )
+
+    @needs(Need.VIEW)
+    async def preview(self, request: web.Request) -> web.Response:
+        """Do the same for a job that is being written. Other fields than those that matter may be missing or wrong."""
+        body = await json_object(request)
+        draft = {field: body[field] for field in _FIELDS if field in body}
+        job = validated(Job, {**draft, "name": "preview"})
+        return answer(request, self._shape(msgspec.structs.replace(job, name=name_in(body) or ""), self._channels()))
+
+    def _channels(self) -> _Channels:
+        records = sorted((name, held.value) for name, held in self._services.mirror.channels.items())
+        return _Channels(
+            {name: record.channel for name, record in records},
+            {name: self._recipient(name, record) for name, record in records},
+        )
+
+    def _recipient(self, name: str, record: ChannelRecord) -> RecipientShape:
+        fault = channel_fault(name, record, self._services.channels, self._services.settings())
+        return RecipientShape(name, record.channel.kind, record.channel.target, fault)
+
+    def _shape(self, job: Job, known: _Channels) -> RecipientsShape:
+        channels = known.channels
+        found = recipients(job, channels) if job.notify.on else []
+        told = [
+            RecipientShape(name, "mail", job.owner_email, self._owner_fault(job))
+            if name == OWNER
+            else known.recipients[name]
+            for name in found
+        ]
+        reports = list(told_at_end(self._services.settings(), job))
+        return RecipientsShape(_description(job, channels, found, reports), _chosen_by(job, channels), told, reports)
+
+    def _owner_fault(self, job: Job) -> str:
+        """Return why the job's owner can't get mail; an empty text if nothing speaks against it."""
+        try:
+            server_of(None, self._services.settings())
+            addresses(job.owner_email)
+        except NotSent as error:
+            return str(error)
+        return ""
+
+
+def _chosen_by(job: Job, channels: Mapping[str, Channel]) -> str:
+    if job.notify.to is not None:
+        return "job"
+    return "rule" if any(selects(rule, job) for channel in channels.values() for rule in channel.rules) else "default"
+
+
+def _description(job: Job, channels: Mapping[str, Channel], found: Sequence[str], reports: Sequence[str]) -> str:
+    """Say in one line who is told, and of what."""
+    parts: list[str] = []
+    if found:
+        names = ["the owner" if name == OWNER else name for name in found]
+        parts.append(
+            f"{_listed(names)}, {_listed([words for event, words in _EVENTS.items() if event in job.notify.on])}"
+        )
+    if reports:
+        parts.append(f"{_listed([_REPORTS[report] for report in reports])}, after every run")
+    return "; ".join(parts) or f"nobody: {_listed(list(_reasons(job, channels)))}"
+
+
+def _reasons(job: Job, channels: Mapping[str, Channel]) -> Iterator[str]:
+    """Say why nobody is told about the job."""
+    names = job.notify.to
+    if not job.notify.on:
+        yield "the job has no events to report"
+    elif names is None:
+        yield "no channel is a default or has a rule for this job" if channels else "there is no channel"
+    elif not names:
+        yield "notifications are off for this job"
+    else:
+        for name in names:
+            yield "the job has no owner_email" if name == OWNER else f"there is no channel {name}"
+
+
+def _listed(words: Sequence[str]) -> str:
+    """Join words with commas, and the last two with `and`."""
+    return " and ".join(filter(None, (", ".join(words[:-1]), words[-1])))

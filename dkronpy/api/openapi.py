@@ -12,8 +12,8 @@ from aiohttp import web
 
 from dkronpy.api.access import needs
 from dkronpy.model.access import Need
-from dkronpy.model.description import Description, Option
 from dkronpy.model.executors import known
+from dkronpy.model.options import Description, Option
 
 _PLACES: Final = (Path(__file__).with_name("openapi.yaml"), Path(__file__).parents[2] / "openapi.yaml")
 """The file's paths in an installed package and in a checkout."""

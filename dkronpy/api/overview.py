@@ -10,24 +10,22 @@ import msgspec
 from aiohttp import web
 
 from dkronpy import __version__
-from dkronpy.api.access import needs
+from dkronpy.api.access import PerSight, Sight, needs
 from dkronpy.api.answers import answer
 from dkronpy.api.cluster import pause_shape
 from dkronpy.api.context import Context
-from dkronpy.api.history_check import HistoryCheck
 from dkronpy.api.last_day import LastDay, Minute
-from dkronpy.api.next_fires import NextFires
-from dkronpy.api.per_sight import PerSight
+from dkronpy.api.monitoring import HistoryCheck
+from dkronpy.api.schedules import NextFires
 from dkronpy.api.shapes import seconds_or_null, time_or_null
-from dkronpy.api.sight import Sight
-from dkronpy.catalog.deleted_jobs import state_of
+from dkronpy.catalog.job_names import state_of
 from dkronpy.model.access import Need
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Execution, State, execution_id
 from dkronpy.model.job import JobStatus
 from dkronpy.model.member import MemberStatus
 from dkronpy.model.notification import Alarm, Problem
-from dkronpy.planning.usual import usual_duration
+from dkronpy.model.units import SECOND
+from dkronpy.planning.counters import usual_duration
 
 SHOWN_MINUTES: Final = 60
 SHOWN_RUNS: Final = 20

@@ -1,25 +1,180 @@
-"""GET /v1/period: what happened in a period, and what is still broken."""
+"""What happened in a period."""
 
 from __future__ import annotations
 
 import asyncio
+import heapq
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.access import needs
-from dkronpy.api.answers import answer
+from dkronpy.api.access import PerSight, Sight, needs
+from dkronpy.api.answers import answer, invalid
 from dkronpy.api.context import Context
-from dkronpy.api.errors import invalid
+from dkronpy.api.executions import last_lines
 from dkronpy.api.last_day import MINUTE, MINUTES, LastDay
-from dkronpy.api.per_sight import PerSight
+from dkronpy.api.overview import OutageShape, RunShape, run_shape
 from dkronpy.api.period_counts import RESULTS, Counts, Period, PeriodCounter
 from dkronpy.api.requests import time
-from dkronpy.api.sight import Sight
-from dkronpy.api.troubles import BrokenShape, RecoveredShape, Troubles
+from dkronpy.api.shapes import time_or_null
+from dkronpy.history.contract import Query
 from dkronpy.model.access import Need
+from dkronpy.model.execution import Execution, State
+from dkronpy.model.notification import Outage, Problem
 from dkronpy.model.times import rfc3339
+from dkronpy.planning.run import MAX_EXECUTIONS, Run
+
+# ---- The jobs that don't work, and those that failed in a period and work again, each with its newest bad run.
+
+SHOWN: Final = 50
+"""The most jobs in each list."""
+_MAX_READ: Final = 2000
+"""The most failed or missed executions that are read."""
+_PAGE: Final = 1000
+"""The most successes that are read at a time."""
+_BAD: Final = frozenset({State.FAILED, State.TIMED_OUT, State.LOST, State.MISSED})
+_TRIES: Final = 5
+"""How many of a job's failed executions are looked at to find one that was not retried."""
+_NOT_GOOD: Final = frozenset(State) - {State.SUCCESS}
+_ORDER: Final = {Problem.FAILED: 0, Problem.MISSED: 0, Problem.LATE: 1, Problem.LONG: 1, Problem.UNUSUAL: 2}
+"""The gravest problems first."""
+
+
+class BrokenShape(OutageShape, frozen=True):
+    """A job that does not work. `run` is the newest run with the problem, if the history still has it, and `last_line`
+    the end of its output."""
+
+    external: bool
+    last_line: str
+    run: RunShape | msgspec.UnsetType
+
+
+class RecoveredShape(msgspec.Struct, frozen=True):
+    """A job that failed or did not run in the period, and is not in an outage now. It worked again at `recovered`; null
+    if it has not succeeded since."""
+
+    job: str
+    recovered: str | None
+    external: bool
+    run: RunShape
+    last_line: str
+
+
+class Troubles:
+    """Its methods may raise HistoryError."""
+
+    def __init__(self, context: Context) -> None:
+        self._mirror = context.services.mirror
+        self._reader = context.executions
+
+    async def broken(self, period: Period, sight: Sight) -> tuple[int, list[BrokenShape]]:
+        """Return how many of the outages that last began before the end of the period, and the gravest and newest of
+        them."""
+        jobs, states = sight.jobs, self._mirror.states
+        found = [
+            (name, outage)
+            for name in sight.outages
+            if name in jobs and (outage := states[name].value.outage) is not None and outage.since <= period.until
+        ]
+        first = heapq.nsmallest(SHOWN, found, key=lambda one: (_ORDER[one[1].problem], -one[1].since, one[0]))
+        runs = await self._runs(first)
+        lines = await last_lines(self._reader, sight, [run for run in runs if run is not None])
+        return len(found), [
+            BrokenShape(
+                job=name,
+                problem=outage.problem,
+                since=time_or_null(outage.since),
+                count=outage.count,
+                node=outage.node,
+                detail=outage.detail,
+                external=jobs[name].value.external,
+                run=msgspec.UNSET if run is None else run_shape(run),
+                last_line="" if run is None else lines[run.key],
+            )
+            for (name, outage), run in zip(first, runs, strict=True)
+            if name in jobs  # it may have been deleted in the meantime
+        ]
+
+    async def recovered(self, period: Period, sight: Sight) -> tuple[list[RecoveredShape], bool]:
+        """Return the jobs that failed last, and whether all failures in the period were examined."""
+        executions, complete = await self._reader.newest(period.query(_BAD, sight.names), _MAX_READ)
+        bad: dict[str, list[Execution]] = {}
+        for execution in executions:
+            bad.setdefault(execution.job, []).append(execution)
+        for name, run in zip(ended := self._ended(period, sight), await self._runs(ended.items()), strict=True):
+            if run is not None:
+                bad.setdefault(name, [run])
+        jobs = sight.jobs
+        candidates = [runs for name, runs in bad.items() if name in jobs and name not in self._mirror.outages]
+        latest = heapq.nlargest(SHOWN, candidates, key=lambda runs: runs[0].group)
+        shown = [run for run in await asyncio.gather(*map(self._last_failure, latest)) if run is not None]
+        times = await asyncio.gather(*map(self._recovery, shown))
+        lines = await last_lines(self._reader, sight, shown)
+        return [
+            RecoveredShape(run.job, time_or_null(time), held.value.external, run_shape(run), lines[run.key])
+            for run, time in zip(shown, times, strict=True)
+            if (held := jobs.get(run.job)) is not None and not (time is None and held.value.disabled)
+        ], complete
+
+    async def _last_failure(self, runs: Sequence[Execution]) -> Execution | None:
+        """Return the newest of a job's bad executions that was not retried; None if there is none among the first."""
+        held = self._mirror.jobs.get(runs[0].job)
+        retries = 0 if held is None else held.value.retries
+        for execution in runs[:_TRIES]:
+            if not 0 < execution.attempt <= retries:  # no retry was due, so there is no need to look for one
+                return execution
+            query = Query(job=execution.job, group=execution.group)
+            found, _ = await self._reader.page(query, limit=MAX_EXECUTIONS)
+            if found and not Run(found).retried(execution):
+                return execution
+        return None
+
+    def _ended(self, period: Period, sight: Sight) -> dict[str, Outage]:
+        """Return the latest outages that have ended and touch the period, of jobs that did not run for lack of a node:
+        their skipped fires are not among the failures."""
+        found = (
+            (name, outage)
+            for name, held in self._mirror.states.items()
+            if (outage := held.value.outage) is not None
+            and outage.problem is Problem.MISSED
+            and outage.ended >= period.since
+            and outage.since <= period.until
+            and sight.sees(name)
+        )
+        return dict(heapq.nlargest(SHOWN, found, key=lambda one: one[1].last))
+
+    async def _runs(self, outages: Iterable[tuple[str, Outage]]) -> Sequence[Execution | None]:
+        return await asyncio.gather(*(self._run(name, outage) for name, outage in outages))
+
+    async def _run(self, job: str, outage: Outage) -> Execution | None:
+        """Return the newest run of the outage; None if the history no longer keeps it."""
+        states = None if outage.problem is Problem.UNUSUAL else _NOT_GOOD
+        query = Query(job=job, states=states, until=outage.last)
+        page, _ = await self._reader.page(query, limit=1)
+        return page[0] if page else None
+
+    async def _recovery(self, run: Execution) -> int | None:
+        """Return when (ns) the run's job worked again; None if it has not succeeded since."""
+        state = self._mirror.states.get(run.job)
+        outage = None if state is None else state.value.outage
+        if outage is not None and outage.ended and outage.group <= run.group <= outage.last:
+            return outage.ended
+        later = Query(job=run.job, states=frozenset({State.SUCCESS}), since=run.group + 1)
+        newest, _ = await self._reader.page(later, limit=1)
+        if not newest:
+            return None
+        start, length = run.group + 1, MINUTE
+        while start < newest[0].group:  # lists begin with the newest run: look for the first one in growing steps
+            step = msgspec.structs.replace(later, since=start, until=start + length - 1)
+            if found := (await self._reader.page(step, limit=_PAGE))[0]:
+                return found[-1].finished
+            start, length = start + length, length * 8
+        return newest[0].finished
+
+
+# ---- GET /v1/period: what happened in a period, and what is still broken.
 
 SHARED: Final = 5.0
 """For how many seconds the same answer serves everybody. Each open overview asks every few seconds."""

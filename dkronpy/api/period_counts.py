@@ -11,14 +11,13 @@ from typing import Any, Final
 
 import msgspec
 
+from dkronpy.api.access import PerSight, Sight
 from dkronpy.api.execution_reader import ExecutionReader
 from dkronpy.api.last_day import MINUTE, LastDay
-from dkronpy.api.per_sight import PerSight
-from dkronpy.api.sight import Sight
 from dkronpy.history.contract import History, Query
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import State
 from dkronpy.model.times import rfc3339
+from dkronpy.model.units import SECOND
 
 RESULTS: Final = {
     "success": frozenset({State.SUCCESS}),

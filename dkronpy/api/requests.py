@@ -9,13 +9,13 @@ from typing import Any, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.errors import Problem, invalid
+from dkronpy.api.answers import Problem, invalid
 from dkronpy.files.documents import Number, parse_one
 from dkronpy.files.text import FormatError, decoded
-from dkronpy.model.duration import parse_duration
 from dkronpy.model.fields import check_name
 from dkronpy.model.times import parse_rfc3339
-from dkronpy.web import entity_tags
+from dkronpy.model.units import parse_duration
+from dkronpy.web import routes
 
 MAX_BODY: Final = 1 << 20
 """The most bytes in a request's body. Restores and imports have their own limits."""
@@ -149,7 +149,7 @@ def expected_revision(request: web.Request, held: int) -> int | None:
     `held` is the job's current revision, or 0 if it does not exist. Raises Problem 412."""
     wanted = request.headers.get("If-Match")
     if wanted is not None:
-        if held and entity_tags.names(wanted, etag(held)):
+        if held and routes.names(wanted, etag(held)):
             return held
         raise Problem(412, "the job has changed since you read it: read it again and use its new ETag")
     if request.headers.get("If-None-Match") == "*":

@@ -1,24 +1,28 @@
-"""GET /v1/jobs/{job}/runs/{run}: a run, from the moment it is triggered until its history is deleted."""
+"""The routes of runs, and of the triggers that start them."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import asyncio
+from collections.abc import Iterable, Sequence
 from enum import StrEnum
+from typing import Final
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.access import needs
-from dkronpy.api.answers import answer
+from dkronpy.api.access import by, needs
+from dkronpy.api.answers import Problem, answer
 from dkronpy.api.context import Context
-from dkronpy.api.errors import Problem
 from dkronpy.api.executions import listed, output_tail
 from dkronpy.api.requests import run_in_path
-from dkronpy.api.shapes import ExecutionShape
+from dkronpy.api.shapes import ExecutionShape, time_or_null
 from dkronpy.history.contract import Query
 from dkronpy.model.access import Need
-from dkronpy.model.execution import Execution
+from dkronpy.model.execution import Execution, Reason, Trigger
+from dkronpy.model.records import TriggerRecord
 from dkronpy.planning.run import Run
+
+# ---- GET /v1/jobs/{job}/runs/{run}: a run, from the moment it is triggered until its history is deleted.
 
 
 class Progress(StrEnum):
@@ -78,3 +82,95 @@ def _progress(run: Run | None) -> Progress:
     if run is None or run.placeholder is not None:
         return Progress.WAITING
     return Progress.ENDED if run.complete else Progress.RUNNING
+
+
+# ---- /v1/triggers and /v1/jobs/{job}/triggers: list and cancel triggers whose runs have not started.
+
+CANCEL_WAIT: Final = 5.0
+"""How many seconds to wait for the leader to cancel the trigger before responding with 202."""
+
+
+class TriggerShape(msgspec.Struct, frozen=True):
+    """A trigger. `at` is when to run, and `triggered_at` is when the run was requested."""
+
+    job_name: str
+    group: int
+    run_id: str
+    at: str | None
+    trigger: Trigger
+    trigger_type: str
+    trigger_description: str
+    trigger_data: msgspec.Raw | None
+    triggered_by: str
+    triggered_at: str | None
+    env: dict[str, str]
+
+
+class TriggerRoutes:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._mirror = context.services.mirror
+
+    def routes(self) -> list[web.RouteDef]:
+        return [
+            web.get("/v1/triggers", self.of_all),
+            web.get("/v1/jobs/{job}/triggers", self.of_job),
+            web.delete("/v1/jobs/{job}/triggers/{group}", self.cancel),
+        ]
+
+    @needs(Need.VIEW)
+    async def of_all(self, request: web.Request) -> web.Response:
+        """Return all triggers whose runs have not started, the earliest first."""
+        return self._list(request, self._context.sight(request).jobs)
+
+    @needs(Need.VIEW)
+    async def of_job(self, request: web.Request) -> web.Response:
+        self._context.held(name := request.match_info["job"])
+        return self._list(request, [name])
+
+    @needs(Need.RUN)
+    async def cancel(self, request: web.Request) -> web.Response:
+        """Cancel a trigger. Returns 202 if the leader has not done so yet, and 409 if the run has already started."""
+        name = request.match_info["job"]
+        self._context.held(name)
+        group = run_in_path(request, "group")
+        found = self._mirror.triggers.get((name, group))
+        if found is None:
+            raise Problem(404, f"job {name!r} has no waiting trigger {request.match_info['group'][:40]!r}")
+        shape = _shape(name, group, found.value)
+        key = (name, group, 0, "")
+        await self._context.services.requests.cancel(name, group, by=by(request))
+        try:
+            async with asyncio.timeout(CANCEL_WAIT):
+                await self._mirror.without(self._mirror.keys.kill, key)
+        except TimeoutError:
+            return answer(request, shape, status=202)
+        ended = await self._context.executions.get(key)
+        if ended is None or ended.reason != Reason.CANCELLED:
+            raise Problem(409, "the run started before it could be cancelled: see the job's executions")
+        return answer(request, shape)
+
+    def _list(self, request: web.Request, names: Iterable[str]) -> web.Response:
+        jobs = {name: self._mirror.jobs[name].value for name in names}
+        waiting = [
+            _shape(name, group, held.value)
+            for (name, group), held in sorted(self._mirror.triggers.items(), key=lambda item: item[1].value.at)
+            if name in jobs and held.value.since >= jobs[name].created
+        ]
+        return answer(request, waiting, headers={"X-Total-Count": str(len(waiting))})
+
+
+def _shape(name: str, group: int, record: TriggerRecord) -> TriggerShape:
+    return TriggerShape(
+        job_name=name,
+        group=group,
+        run_id=str(group),
+        at=time_or_null(record.at),
+        trigger=record.kind,
+        trigger_type=record.type or record.kind.value,
+        trigger_description=record.description,
+        trigger_data=msgspec.Raw(record.data.encode()) if record.data else None,
+        triggered_by=record.by,
+        triggered_at=time_or_null(record.since),
+        env=record.env,
+    )

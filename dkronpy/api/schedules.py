@@ -1,7 +1,10 @@
-"""The next fires: GET /v1/jobs/{job}/next for a job, and POST /v1/schedule/preview for any schedule."""
+"""The routes of upcoming fires."""
 
 from __future__ import annotations
 
+import asyncio
+import heapq
+import time
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any, Final
@@ -9,26 +12,31 @@ from typing import Any, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.access import needs
-from dkronpy.api.answers import answer
+from dkronpy.api.access import Sight, needs
+from dkronpy.api.answers import FieldError, answer, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.definitions import timing
-from dkronpy.api.errors import FieldError, invalid
 from dkronpy.api.graph import follows
-from dkronpy.api.requests import integer, json_object
-from dkronpy.catalog.deleted_jobs import state_of
+from dkronpy.api.job_json import JobJson
+from dkronpy.api.requests import integer, json_object, switch
+from dkronpy.api.requests import time as time_in
+from dkronpy.catalog.job_names import state_of
+from dkronpy.catalog.mirror import Mirror
 from dkronpy.model.access import Need
 from dkronpy.model.document import Document
-from dkronpy.model.duration import format_duration
 from dkronpy.model.fields import Text, validated
 from dkronpy.model.job import TIMING, Job
+from dkronpy.model.member import split_count
 from dkronpy.model.times import rfc3339
-from dkronpy.planning.early import early_fires
-from dkronpy.planning.exclusions import Exclusions
+from dkronpy.model.units import SECOND, format_duration
+from dkronpy.planning.exclusions import Exclusions, early_fires
+from dkronpy.planning.fires import compiled, count_fires
 from dkronpy.schedule import Schedule, describe_fire
 from dkronpy.schedule.description import describe
-from dkronpy.schedule.local_times import with_offsets
 from dkronpy.schedule.mistakes import schedule_mistakes
+from dkronpy.schedule.zones import with_offsets
+
+# ---- The next fires: GET /v1/jobs/{job}/next for a job, and POST /v1/schedule/preview for any schedule.
 
 DEFAULT_COUNT: Final = 5
 MAX_COUNT: Final = 1000
@@ -124,3 +132,169 @@ def _compiled(job: Job) -> Schedule:
     if errors:
         raise invalid(*errors)
     return schedule
+
+
+# ---- Finds the next fires of the jobs that are due soonest.
+
+SHOWN: Final = 30
+_PATIENCE: Final = 1 * SECOND
+"""How long (ns) the fires may be out of date after jobs have changed."""
+
+
+class NextFires:
+    """The next fires of the jobs that `sight` shows; None: of all jobs."""
+
+    def __init__(self, mirror: Mirror, job_json: JobJson, sight: Sight | None) -> None:
+        self._mirror = mirror
+        self._job_json = job_json
+        self._sight = sight
+        self._fires: list[tuple[int, str]] = []
+        """As of `_at`."""
+        self._at = 0
+        self._version = -1
+        self._finding: asyncio.Task[None] | None = None
+        self._overdue: tuple[int, str] | None = None
+
+    @property
+    def known(self) -> bool:
+        """Whether the fires have been found at least once."""
+        return self._version >= 0
+
+    def close(self) -> None:
+        if self._finding is not None:
+            self._finding.cancel()
+
+    def find(self, now: int) -> asyncio.Task[None]:
+        """Return the task that finds the fires. Starts a new one if the last result is out of date."""
+        passed = bool(self._fires) and self._fires[0][0] <= now
+        stale = self._job_json.version != self._version and now - self._at > _PATIENCE
+        if self._finding is None or (self._finding.done() and (passed or stale)):
+            self._finding = asyncio.create_task(self._find(self._job_json.version, now))
+        return self._finding
+
+    def soonest(self) -> list[tuple[int, str]]:
+        """Return the last result as (time in ns, job)."""
+        return self._fires if self._sight is None else [fire for fire in self._fires if self._sight.sees(fire[1])]
+
+    def lag(self, now: int) -> int:
+        """Return how long (ns) the oldest known fire has been due without being decided."""
+        cursor = self._mirror.cursor
+        decided = (cursor.value.time, cursor.value.job) if cursor is not None else (0, "")
+        if self._overdue is None or self._overdue <= decided:
+            self._overdue = next((fire for fire in self._fires if decided < fire), None)
+        if self._overdue is None or self._overdue[1] not in self._mirror.jobs:
+            self._overdue = None
+            return 0
+        return max(now - self._overdue[0], 0)
+
+    async def _find(self, version: int, now: int) -> None:
+        fires = await self._job_json.upcoming()
+        if self._sight is not None:
+            jobs = self._sight.jobs
+            fires = [fire for fire in fires if fire[1] in jobs]
+        self._fires = heapq.nsmallest(SHOWN, fires)
+        self._version, self._at = version, now
+
+
+# ---- GET /v1/schedule/heatmap: the number of fires in each minute, in total, by node tag and by job.
+
+MAX_MINUTES: Final = 1440
+MAX_JOBS: Final = 1000
+"""The most jobs that are named."""
+_MINUTE: Final = 60 * SECOND
+_TURN: Final = 0.01
+"""How many seconds to work before other tasks get a turn."""
+
+
+class JobLoad(msgspec.Struct, frozen=True, gc=False):
+    """A job's number of fires, and the time of the first."""
+
+    name: str
+    tags: list[str]
+    fires: int
+    first: str
+
+
+class Heatmap(msgspec.Struct, frozen=True):
+    """The number of fires per minute, beginning at `start`. `tags` counts a job under each of its tags (`key=value`),
+    or under `*` if it has none. `jobs` has those with most fires, if asked for. Excluded fires are not counted."""
+
+    start: str
+    minutes: int
+    total: list[int]
+    tags: dict[str, list[int]]
+    jobs: list[JobLoad] | msgspec.UnsetType = msgspec.UNSET
+
+
+class HeatmapRoutes:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get("/v1/schedule/heatmap", self.get)]
+
+    @needs(Need.VIEW)
+    async def get(self, request: web.Request) -> web.Response:
+        minutes = integer(request, "minutes", 60, least=1, most=MAX_MINUTES)
+        now = self._context.services.now()
+        start = time_in(request, "start", None) or now
+        start -= start % _MINUTE
+        heat = Heatmap(rfc3339(start), minutes, [0] * minutes, {})
+        loads: list[JobLoad] = []
+        turn = time.monotonic() + _TURN
+        for held in self._context.jobs(request):
+            load = self._add(heat, held.value, start, start + minutes * _MINUTE)
+            if load is not None:
+                loads.append(load)
+            if time.monotonic() > turn:
+                await asyncio.sleep(0)
+                turn = time.monotonic() + _TURN
+        if switch(request, "jobs"):
+            busiest = heapq.nsmallest(MAX_JOBS, loads, key=lambda load: (-load.fires, load.first, load.name))
+            heat = msgspec.structs.replace(heat, jobs=busiest)
+        return answer(request, heat)
+
+    def _add(self, heat: Heatmap, job: Job, start: int, end: int) -> JobLoad | None:
+        """Count the job's fires in [start, end), and return them if there are any."""
+        try:
+            schedule = compiled(job)
+            names = [f"{key}={split_count(value)[0]}" for key, value in job.tags.items()] or ["*"]
+        except ValueError:
+            return None  # this version can't read the job, so it does not fire
+        rows = [heat.total]
+        for name in names:
+            if name not in heat.tags:
+                heat.tags[name] = [0] * heat.minutes
+            rows.append(heat.tags[name])
+        first = fire = self._next(job, schedule, start - 1)
+        total = 0
+        while fire is not None and fire < end:
+            minute = (fire - start) // _MINUTE
+            until = start + (minute + 1) * _MINUTE - 1
+            count = count_fires(job, schedule, fire - 1, until)
+            total += count
+            for row in rows:
+                row[minute] += count
+            fire = self._next(job, schedule, until)
+        return JobLoad(job.name, names, total, rfc3339(first)) if total and first is not None else None
+
+    def _next(self, job: Job, schedule: Schedule, after: int) -> int | None:
+        return self._context.exclusions.next_fire(job, schedule, after)
+
+
+# ---- GET /v1/zones: the time zones of the jobs, for lists of runs and fires of many jobs.
+
+
+class ZoneRoutes:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get("/v1/zones", self.get)]
+
+    @needs(Need.VIEW)
+    async def get(self, request: web.Request) -> web.Response:
+        """Return the time zone of each job that has one of its own. All others have the server's."""
+        jobs = self._context.sight(request).jobs
+        zones = {name: held.value.timezone for name, held in jobs.items() if held.value.timezone}
+        return answer(request, zones)

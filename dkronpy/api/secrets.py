@@ -10,17 +10,16 @@ from aiohttp import web
 from pydantic import AfterValidator, Field
 
 from dkronpy.api.access import by, caller, needs
-from dkronpy.api.answers import answer
+from dkronpy.api.answers import FieldError, Problem, answer
 from dkronpy.api.context import Context
-from dkronpy.api.errors import FieldError, Problem
 from dkronpy.api.requests import json_object, name_in_path
 from dkronpy.api.shapes import time_or_null
 from dkronpy.model.access import Need
+from dkronpy.model.credentials import SecretRecord, no_secret
 from dkronpy.model.document import Document
 from dkronpy.model.fields import Text, check_env_value, validated
-from dkronpy.model.secret import SecretRecord, no_secret
 from dkronpy.model.unknown_fields import check_names
-from dkronpy.runner.mask import SHORTEST
+from dkronpy.runner.secret_values import SHORTEST
 
 LONGEST: Final = 20_000
 """The most characters in a secret."""

@@ -10,13 +10,12 @@ import msgspec
 from dkronpy.catalog.mirror import Held
 from dkronpy.history.contract import Output
 from dkronpy.model.document import written_fields
-from dkronpy.model.execution import Execution, Origin, State
+from dkronpy.model.execution import Execution, Origin, ParentRun, State
 from dkronpy.model.job import Job, JobState
 from dkronpy.model.member import Member
-from dkronpy.model.parent_run import ParentRun
 from dkronpy.model.records import Drain
 from dkronpy.model.times import rfc3339
-from dkronpy.planning.usual import usual_duration
+from dkronpy.planning.counters import usual_duration
 
 _FIRST: Final = (
     "id", "name", "displayname", "timezone", "schedule", "owner", "owner_email", "success_count", "error_count",

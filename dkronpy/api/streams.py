@@ -10,7 +10,7 @@ from typing import Final
 
 from aiohttp import web
 
-from dkronpy.api.errors import Problem
+from dkronpy.api.answers import Problem
 
 log = logging.getLogger(__name__)
 

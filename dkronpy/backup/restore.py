@@ -13,8 +13,7 @@ import msgspec
 from dkronpy.backup.file import BackupError, Counted, Piece, Run, Value, read
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.election.claims import LEASE
-from dkronpy.history.acts import ActQuery
-from dkronpy.history.contract import History, Query
+from dkronpy.history.contract import ActQuery, History, Query
 from dkronpy.model.activity import Act
 from dkronpy.model.execution import Execution, OutputChunk
 from dkronpy.model.figures import JobFigures

@@ -15,17 +15,15 @@ import msgspec
 from dkronpy import __version__
 from dkronpy.backup.file import FORMAT, Counted, Header, Line, Piece, Run, Value
 from dkronpy.catalog.keys import Keys, encode
-from dkronpy.history.acts import ActQuery
-from dkronpy.history.contract import History, Query
-from dkronpy.model.backfill import Backfill
+from dkronpy.history.contract import ActQuery, History, Query
 from dkronpy.model.execution import Execution, OutputChunk, Trigger
 from dkronpy.model.figures import JobFigures
 from dkronpy.model.job import Job, JobState, last_of
 from dkronpy.model.order import Key
-from dkronpy.model.records import Cursor
+from dkronpy.model.records import Backfill, Cursor
 from dkronpy.model.times import rfc3339
 from dkronpy.planning.backfills import progress_of
-from dkronpy.planning.early import among, early_fires
+from dkronpy.planning.exclusions import among, early_fires
 from dkronpy.planning.fires import compiled, next_fire
 from dkronpy.schedule import ScheduleError
 from dkronpy.store.contract import Compacted, Delete, Entry, Event, Put, Store

@@ -1,4 +1,4 @@
-"""Records acts that change nothing in the store, such as requests that were refused."""
+"""Records and archives acts."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import asyncio
 import logging
 from collections import Counter
 from collections.abc import Callable
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 
@@ -15,10 +15,17 @@ from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.writing import ORIGIN, Writer, act_id
 from dkronpy.logs import FirstFailure
 from dkronpy.model.activity import MAX_DETAIL, Act, Action, Kind
-from dkronpy.model.duration import SECOND
-from dkronpy.store.contract import MAX_PARTS, Put, Store, StoreError
+from dkronpy.model.units import SECOND
+from dkronpy.store.contract import MAX_PARTS, OutcomeUnknown, Put, Store, StoreError
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterator, Sequence
+
+    from dkronpy.store.contract import Entry, Event, Guard, Operation, Page
 
 log = logging.getLogger(__name__)
+
+# ---- Records acts that change nothing in the store, such as requests that were refused.
 
 ROW: Final = 600 * SECOND
 """For how long (ns) the same acts are counted in one record."""
@@ -133,3 +140,45 @@ class Acts(Writer):
 def _printable(text: str) -> str:
     """Return the beginning of a text, without what JSON or a database can't hold."""
     return text[:_MAX_NAME].encode("utf-8", "replace").decode().replace("\0", "�")
+
+
+# ---- The store for writers whose acts are also archived outside of it.
+
+
+class ArchivedStore(Store):
+    """Passes every call on to `store`, and each act that was committed to `archive`."""
+
+    def __init__(self, store: Store, keys: Keys, archive: Archive) -> None:
+        self._store = store
+        self._act = keys.act
+        self._acts = keys.act("")
+        self._archive = archive
+
+    async def open(self) -> None:
+        await self._store.open()
+
+    async def close(self) -> None:
+        await self._store.close()
+
+    async def get(self, key: str) -> Entry | None:
+        return await self._store.get(key)
+
+    async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
+        return await self._store.list(prefix, after=after, limit=limit)
+
+    def watch(self, prefix: str, revision: int) -> AsyncIterator[Sequence[Event]]:
+        return self._store.watch(prefix, revision)
+
+    async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
+        try:
+            revision = await self._store.commit(guards, operations)
+        except OutcomeUnknown:
+            self._pass_on(operations)  # better an act too many than one too few
+            raise
+        self._pass_on(operations)
+        return revision
+
+    def _pass_on(self, operations: Sequence[Operation]) -> None:
+        for operation in operations:
+            if isinstance(operation, Put) and operation.key.startswith(self._acts):
+                self._archive(operation.key.removeprefix(self._acts), self._act.decode(operation.value))

@@ -5,9 +5,8 @@ from __future__ import annotations
 from itertools import pairwise
 from typing import Final
 
-from dkronpy.catalog.errors import HasDependents
 from dkronpy.catalog.keys import encode
-from dkronpy.catalog.writing import Writer
+from dkronpy.catalog.writing import HasDependents, Writer
 from dkronpy.model.activity import Kind
 from dkronpy.model.calendar import Calendar, CalendarRecord, CalendarRevision
 

@@ -7,9 +7,8 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from dkronpy.catalog.errors import HasDependents
-from dkronpy.catalog.sealed_records import NOT_SEALED, OLD_KEY, SealedWriter, Unusable
-from dkronpy.catalog.sealing import NoKey
+from dkronpy.catalog.secrets import NOT_SEALED, OLD_KEY, NoKey, SealedWriter, Unusable
+from dkronpy.catalog.writing import HasDependents
 from dkronpy.model.activity import Kind
 from dkronpy.model.channel import Channel, ChannelRecord, notifier_problems
 from dkronpy.model.channel_secrets import (

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from dkronpy.catalog.errors import Owned, is_owned
-from dkronpy.catalog.writing import Writer
+from dkronpy.catalog.writing import Owned, Writer, is_owned
 from dkronpy.model.activity import Kind
 from dkronpy.model.records import ConcurrencyGroup
 

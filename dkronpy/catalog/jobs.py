@@ -8,8 +8,10 @@ from dataclasses import dataclass
 
 import msgspec
 
-from dkronpy.catalog.deleted_jobs import state_of
-from dkronpy.catalog.errors import (
+from dkronpy.catalog.job_names import other_name, state_of
+from dkronpy.catalog.keys import encode
+from dkronpy.catalog.mirror import Held, Mirror
+from dkronpy.catalog.writing import (
     EditConflict,
     HasDependents,
     JobError,
@@ -17,17 +19,15 @@ from dkronpy.catalog.errors import (
     Owned,
     ParentNotFound,
     RunsElsewhere,
+    Writer,
+    guard,
     is_owned,
 )
-from dkronpy.catalog.job_names import other_name
-from dkronpy.catalog.keys import encode
-from dkronpy.catalog.mirror import Held, Mirror
-from dkronpy.catalog.writing import Writer, guard
 from dkronpy.model.activity import Action, Kind, changed_fields
+from dkronpy.model.dependency import LoopError, ancestors
 from dkronpy.model.execution import Trigger
 from dkronpy.model.figures import Figures
 from dkronpy.model.job import Edit, Job, JobState
-from dkronpy.model.lineage import LoopError, ancestors
 from dkronpy.model.records import TriggerRecord
 from dkronpy.planning.counters import restored
 from dkronpy.store.contract import Delete, Guard, Operation, Put

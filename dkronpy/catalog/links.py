@@ -9,18 +9,17 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.catalog.errors import JobError, JobNotFound
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Held, Mirror
 from dkronpy.catalog.requests import Requests
-from dkronpy.catalog.writing import Writer, guard
+from dkronpy.catalog.writing import JobError, JobNotFound, Writer, guard
 from dkronpy.model.activity import Action, Kind
+from dkronpy.model.credentials import Link, LinkSecret, is_signed, signature
 from dkronpy.model.execution import Trigger
 from dkronpy.model.job import Job
-from dkronpy.model.link import Link, LinkSecret, is_signed, signature
 from dkronpy.model.parameter import given
 from dkronpy.model.records import TriggerRecord
-from dkronpy.model.requests.trigger import LinkSpec, given_with
+from dkronpy.model.requests import LinkSpec, given_with
 from dkronpy.store.contract import Delete, Guard, Operation, Put, Store
 
 MAX_LINKS: Final = 100

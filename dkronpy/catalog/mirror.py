@@ -11,12 +11,11 @@ from typing import Any, Final, Generic, TypeVar
 import msgspec
 
 from dkronpy.catalog import rollback
-from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.kinds import AnyKind, Kind
+from dkronpy.catalog.keys import AnyKind, Keys, RecordKind
 from dkronpy.model import executors
+from dkronpy.model.credentials import Link, LinkSecret
 from dkronpy.model.execution import Execution, execution_id
 from dkronpy.model.job import Job
-from dkronpy.model.link import Link, LinkSecret
 from dkronpy.model.notification import Alarm
 from dkronpy.model.order import Key
 from dkronpy.model.records import ClusterSettings, Cursor, Epoch, Pause, RunRecord
@@ -62,7 +61,7 @@ class ForeignValue(Exception):
     """A key of the keyspace has a value that no server writes: another program uses the keyspace."""
 
 
-def _decoded(kind: Kind[Any, Record], key: str, value: bytes) -> Record:
+def _decoded(kind: RecordKind[Any, Record], key: str, value: bytes) -> Record:
     try:
         return kind.decode(value)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
@@ -148,10 +147,10 @@ class Mirror:
         self._listeners: list[Listener] = []
         self._waiters: list[tuple[int, asyncio.Future[None]]] = []
 
-    def _table(self, kind: Kind[Id, Record]) -> dict[Id, Held[Record]]:
+    def _table(self, kind: RecordKind[Id, Record]) -> dict[Id, Held[Record]]:
         return self._tables[kind.name]
 
-    def get(self, kind: Kind[Id, Record], id: Id) -> Held[Record] | None:
+    def get(self, kind: RecordKind[Id, Record], id: Id) -> Held[Record] | None:
         """Return a record of any kind that is mirrored."""
         return self._tables[kind.name].get(id)
 
@@ -188,7 +187,7 @@ class Mirror:
             return None
         return EMPTY if self._emptied else "the store can't be read"
 
-    async def without(self, kind: Kind[Id, Record], id: Id) -> None:
+    async def without(self, kind: RecordKind[Id, Record], id: Id) -> None:
         """Wait until there is no such record: the leader deletes a request once it is carried out."""
         gone = asyncio.Event()
         unsubscribe = self.subscribe(lambda _: None if self.get(kind, id) else gone.set())

@@ -1,4 +1,4 @@
-"""Durable requests to the leader: run a job, end an execution, delete a job's history. Every server may write them."""
+"""Writes requests to the leader."""
 
 from __future__ import annotations
 
@@ -6,17 +6,19 @@ from collections.abc import Callable, Iterable, Sequence
 
 import msgspec
 
-from dkronpy.catalog.errors import JobNotFound, RunsElsewhere
 from dkronpy.catalog.keys import encode
-from dkronpy.catalog.writing import Writer, guard
+from dkronpy.catalog.mirror import Held
+from dkronpy.catalog.writing import JobNotFound, RunsElsewhere, Writer, guard
 from dkronpy.model.activity import Action, Kind
 from dkronpy.model.execution import Execution, Trigger, execution_id
 from dkronpy.model.job import Job
 from dkronpy.model.order import Key
-from dkronpy.model.records import Clear, KillRecord, TriggerRecord
+from dkronpy.model.records import Backfill, Clear, KillRecord, TriggerRecord
 from dkronpy.model.times import rfc3339
-from dkronpy.planning.imported_runs import requests
+from dkronpy.planning.triggers import requests
 from dkronpy.store.contract import Guard, Operation, Put
+
+# ---- Durable requests to the leader: run a job, end an execution, delete a job's history. Every server may write them.
 
 GROUP_OFFSET = 1_000_000
 """A trigger for a later time gets a group up to this many ns after that time. This keeps it apart from a scheduled fire
@@ -112,3 +114,32 @@ def _dated_after_job(record: TriggerRecord, job: Job) -> TriggerRecord:
         return record
     at = max(record.at, job.since) if record.planned else record.at
     return msgspec.structs.replace(record, asked=job.since, at=at)
+
+
+# ---- Requests to run fires of the past. Every server may write them; the leader carries them out.
+
+
+class Backfills(Writer):
+    async def put(self, wanted: Backfill, job: Held[Job], old: Held[Backfill] | None) -> bool:
+        """Start a backfill of a job. It replaces the record of the last one, which has ended. If the job or that record
+        has changed meanwhile, write nothing and return False."""
+        name = job.value.name
+        key = self._keys.backfill(name)
+        act = self._act(wanted.by, Action.CREATED, Kind.BACKFILL, name, detail=f"{len(wanted.fires)} fires")
+        guards = [guard(self._keys.job(name), job), guard(key, old)]
+        return await self._commit(guards, [Put(key, encode(wanted)), act]) is not None
+
+    async def cancel(self, name: str, *, by: str) -> Backfill | None:
+        """Cancel a job's backfill, so that it starts no more fires, and return it; None if there is none. Cancelling it
+        again changes nothing."""
+        _, backfill = await self._update(
+            self._keys.backfill,
+            name,
+            lambda old: (
+                old
+                if old is None or old.cancelled
+                else msgspec.structs.replace(old, cancelled=self._now(), cancelled_by=by)
+            ),
+            lambda _, __: self._act(by, Action.ENDED, Kind.BACKFILL, name),
+        )
+        return backfill

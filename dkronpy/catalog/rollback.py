@@ -8,9 +8,8 @@ from typing import TypeAlias
 import msgspec
 
 from dkronpy.catalog.keys import Keys
-from dkronpy.model.backfill import Backfill
 from dkronpy.model.job import JobState
-from dkronpy.model.records import Cursor, RunRecord, TriggerRecord
+from dkronpy.model.records import Backfill, Cursor, RunRecord, TriggerRecord
 from dkronpy.store.contract import Entry
 
 Current: TypeAlias = RunRecord | TriggerRecord | Backfill | JobState

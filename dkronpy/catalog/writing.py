@@ -1,20 +1,93 @@
-"""How every server writes to the store: with guarded commits that return once the local mirror shows them."""
+"""How servers write to the store, and why a write can fail."""
 
 from __future__ import annotations
 
 import random
 from collections.abc import Callable, Iterable, Sequence
 from contextvars import ContextVar
-from typing import Final, TypeVar
+from typing import Final, Self, TypeVar
 
 import msgspec
 
-from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.kinds import Kind
+from dkronpy.catalog.keys import Keys, RecordKind, encode
 from dkronpy.catalog.mirror import Held, Mirror
 from dkronpy.model import activity
 from dkronpy.model.activity import MAX_DETAIL, Act, Action, changed_fields
+from dkronpy.model.job import Job
+from dkronpy.model.records import ConcurrencyGroup
 from dkronpy.store.contract import Conflict, Delete, Guard, Operation, Put, Store
+
+# ---- Why a write to the catalog can't be done.
+
+
+class JobError(Exception):
+    """A write that can't be done. `field` names the job's field at fault, or is "" for the job as a whole."""
+
+    def __init__(self, field: str, message: str) -> None:
+        super().__init__(message)
+        self.field = field
+
+
+class JobNotFound(JobError):
+    def __init__(self, name: str) -> None:
+        super().__init__("name", f"there is no job {name!r}")
+
+
+class RunsHere(JobError):
+    """Nodes run the job, so nobody else can report runs of it."""
+
+    def __init__(self, name: str, executor: str) -> None:
+        super().__init__(
+            "executor", f"job {name!r} has the executor {executor!r}: only runs of external jobs can be reported"
+        )
+
+
+class RunsElsewhere(JobError):
+    """No node runs the job, so it can't be started."""
+
+    def __init__(self, name: str) -> None:
+        super().__init__("executor", f"job {name!r} has the executor external: it runs elsewhere, so start it there")
+
+
+class ParentNotFound(JobError):
+    """The named parent does not exist."""
+
+
+class HasDependents(JobError):
+    """Other jobs name the job as a parent, or use the calendar, so it can't be deleted."""
+
+
+class NameTaken(JobError):
+    """There is another object of this name, which can't be replaced."""
+
+
+class EditConflict(JobError):
+    """The job is not at the revision that the caller expects."""
+
+
+class Owned(JobError):
+    """`what`, a job or a concurrency group, comes from a directory, so only changes there count. `command` takes it
+    over."""
+
+    def __init__(self, what: str, source: str, command: str) -> None:
+        where = f"{what} comes from the directory {source} on the servers"
+        super().__init__("source", f"{where}: change it there, or take it over ({command}, ?take=true)")
+
+    @classmethod
+    def job(cls, job: Job) -> Self:
+        return cls(f"job {job.name!r}", job.source, f"dkron job take {job.name}")
+
+    @classmethod
+    def group(cls, name: str, group: ConcurrencyGroup) -> Self:
+        return cls(f"concurrency group {name!r}", group.source, f"dkron group set {name!r} --take")
+
+
+def is_owned(held: Job | ConcurrencyGroup, source: str, take: bool) -> bool:
+    """Whether a job or group comes from another directory than `source` and is not being taken over."""
+    return held.source not in ("", source) and not take
+
+
+# ---- How every server writes to the store: with guarded commits that return once the local mirror shows them.
 
 Id = TypeVar("Id")
 Record = TypeVar("Record")
@@ -36,7 +109,7 @@ class Writer:
 
     async def _update(
         self,
-        kind: Kind[Id, Record],
+        kind: RecordKind[Id, Record],
         id: Id,
         make: Callable[[Record | None], New],
         act: Callable[[Record | None, New], Put] | None = None,

@@ -5,14 +5,14 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.exits import Exit
+from dkronpy.cli.context import Exit
+from dkronpy.cli.logs import looks
 from dkronpy.cli.output import Column, Format, Listing, cell, plain, state_style
 from dkronpy.cli.parser import add_command, count, when
-from dkronpy.cli.tail import looks
-from dkronpy.cli.times import show_time
+from dkronpy.cli.terminal import show_time
 from dkronpy.model.activity import Action, Kind
-from dkronpy.model.duration import SECOND
 from dkronpy.model.times import rfc3339
+from dkronpy.model.units import SECOND
 
 if TYPE_CHECKING:
     from argparse import Namespace

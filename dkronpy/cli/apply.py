@@ -10,11 +10,11 @@ import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from dkronpy.cli.exits import CommandError, Exit
-from dkronpy.cli.fires import describe_fire
+from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.output import Format, Listing, plain, state_style
 from dkronpy.cli.parser import add_command
-from dkronpy.cli.progress import Progress
+from dkronpy.cli.schedules import describe_fire
+from dkronpy.cli.terminal import Progress
 from dkronpy.client import NotFound, Refused, Unavailable
 
 if TYPE_CHECKING:

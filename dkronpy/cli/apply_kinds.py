@@ -15,15 +15,14 @@ from dkronpy.files.documents import Document, with_texts
 from dkronpy.model.access import Role
 from dkronpy.model.calendar import Calendar
 from dkronpy.model.channel import Channel
-from dkronpy.model.differences import differences
 from dkronpy.model.document import Document as Record
-from dkronpy.model.document import written_fields
+from dkronpy.model.document import differences, written_fields
 from dkronpy.model.fields import SpecError, Text, check_group_name, check_name, validated
 from dkronpy.model.records import ClusterSettings
 from dkronpy.model.unknown_fields import unknown_fields
-from dkronpy.planning.calendar_input import coverage, prepared
+from dkronpy.planning.calendars import coverage, prepared
 from dkronpy.schedule import ScheduleError
-from dkronpy.schedule.local_times import with_offsets
+from dkronpy.schedule.zones import with_offsets
 
 Json = dict[str, Any]
 SETTINGS: Final = "cluster"

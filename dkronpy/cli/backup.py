@@ -8,9 +8,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from dkronpy.cli.agent_options import add_agent_command, load_config
-from dkronpy.cli.exits import CommandError, Exit
+from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.parser import make_parser
-from dkronpy.cli.progress import Progress
+from dkronpy.cli.terminal import Progress
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -98,7 +98,7 @@ def run_backup(context: Context, arguments: Namespace) -> Exit:
 
 
 def run_restore(context: Context, arguments: Namespace) -> Exit:
-    from dkronpy.agent.resources import lock, private_directory
+    from dkronpy.agent.startup import lock, private_directory
     from dkronpy.backup.restore import restore
     from dkronpy.catalog.keys import Keys
     from dkronpy.config import Backend
@@ -156,7 +156,7 @@ def _run(coroutine: Coroutine[Any, Any, _T]) -> _T:
     """Run a coroutine. Raises CommandError if it fails."""
     import asyncio
 
-    from dkronpy.agent.resources import StartError
+    from dkronpy.agent.startup import StartError
     from dkronpy.backup.file import BackupError
     from dkronpy.history.contract import HistoryError
     from dkronpy.store.contract import StoreError

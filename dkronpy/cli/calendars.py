@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from dkronpy.cli.exits import CommandError, Exit
+from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.files import display_name, read_argument
 from dkronpy.cli.output import Column, Field, Listing, plain
 from dkronpy.cli.parser import add_command, add_group
-from dkronpy.cli.times import show_blackout
+from dkronpy.cli.terminal import show_blackout
 from dkronpy.client import NotFound
 
 if TYPE_CHECKING:

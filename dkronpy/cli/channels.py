@@ -7,11 +7,11 @@ import sys
 from argparse import ArgumentTypeError, BooleanOptionalAction
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.exits import CommandError, Exit
+from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.files import display_name, read_argument
 from dkronpy.cli.output import Column, Field, Listing, pairs
 from dkronpy.cli.parser import add_command, add_group, add_pairs, count
-from dkronpy.cli.times import show_blackout, show_time
+from dkronpy.cli.terminal import show_blackout, show_time
 from dkronpy.client import NotFound, Unavailable
 
 if TYPE_CHECKING:

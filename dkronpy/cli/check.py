@@ -7,13 +7,12 @@ import argparse
 from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.context import Context
-from dkronpy.cli.exits import CommandError
+from dkronpy.cli.context import CommandError, Context
 from dkronpy.cli.output import plain
 from dkronpy.cli.parser import add_command, global_options, make_parser
 from dkronpy.client import ClientError, Execution, Job
 from dkronpy.model.checks import CheckStatus, worst
-from dkronpy.model.duration import SECOND, parse_duration, show_span
+from dkronpy.model.units import SECOND, parse_duration, show_span
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

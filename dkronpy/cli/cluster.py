@@ -6,10 +6,10 @@ import time
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import urlsplit
 
-from dkronpy.cli.exits import CommandError, Exit
+from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.output import Column, Field, Listing, pairs, state_style
 from dkronpy.cli.parser import add_command, add_group
-from dkronpy.cli.times import show_time
+from dkronpy.cli.terminal import show_time
 from dkronpy.client import Unreachable, Untrusted
 
 if TYPE_CHECKING:

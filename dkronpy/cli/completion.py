@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.exits import Exit
+from dkronpy.cli.context import Exit
 from dkronpy.cli.parser import add_command
 
 if TYPE_CHECKING:
@@ -35,8 +35,8 @@ def add_commands(commands: Subcommands) -> None:
 
 def print_completion(context: Context, arguments: Namespace) -> Exit:
     from dkronpy.cli import completion_scripts
-    from dkronpy.cli.command_grammar import grammar
     from dkronpy.cli.commands import build_parser
+    from dkronpy.cli.completion_scripts import grammar
 
     context.output.write(getattr(completion_scripts, arguments.shell)(list(grammar(build_parser()))))
     return Exit.OK

@@ -6,7 +6,7 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.exits import CommandError, Exit
+from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.output import plain
 from dkronpy.cli.parser import add_command, add_group
 
@@ -69,7 +69,7 @@ def _read(arguments: Namespace) -> Content:
     """Read and check the directory. Raises CommandError with every problem."""
     from dkronpy.dsari.config_files import default_directory
     from dkronpy.dsari.jobs import load
-    from dkronpy.dsari.problems import InvalidConfig
+    from dkronpy.dsari.values import InvalidConfig
 
     directory: Path = arguments.directory or default_directory()
     try:

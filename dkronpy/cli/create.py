@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.apply import InvalidJob, check_job, print_changes
-from dkronpy.cli.exits import CommandError, Exit
+from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.output import plain
 from dkronpy.cli.parser import add_command, add_pairs
-from dkronpy.cli.times import show_relative
+from dkronpy.cli.terminal import show_relative
 from dkronpy.client import Conflict, NotFound
 
 if TYPE_CHECKING:

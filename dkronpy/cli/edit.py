@@ -6,7 +6,7 @@ import json
 from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.apply import InvalidJob, check_job, difference, print_changes
-from dkronpy.cli.exits import CommandError, Exit
+from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.parser import add_command
 from dkronpy.client import Conflict, Job
 
@@ -105,7 +105,7 @@ def _write(context: Context, name: str, text: str, etag: str) -> Applied:
 
 def _conflict(before: Job, now: Job) -> Iterator[str]:
     """Yield what someone else has changed in the meantime, and what to do."""
-    from dkronpy.model.differences import differences
+    from dkronpy.model.document import differences
 
     yield "Someone else has changed the job in the meantime:"
     changes = differences(written_fields(before), written_fields(now), {})

@@ -9,12 +9,12 @@ from itertools import islice, product
 from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli import stats
-from dkronpy.cli.exits import CommandError, Exit
+from dkronpy.cli.context import CommandError, Exit
+from dkronpy.cli.logs import OPEN, follow, follow_all, newest, note_execution, print_output
 from dkronpy.cli.output import Column, Field, Listing, cell, pairs, state_style
 from dkronpy.cli.parser import add_command, add_group, add_pairs, count, when
-from dkronpy.cli.tail import OPEN, follow, follow_all, newest, note_execution, print_output
-from dkronpy.cli.times import show_elapsed, show_time
-from dkronpy.model.duration import show_span
+from dkronpy.cli.terminal import show_elapsed, show_time
+from dkronpy.model.units import show_span
 
 if TYPE_CHECKING:
     from argparse import Namespace

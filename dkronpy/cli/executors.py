@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.exits import Exit
+from dkronpy.cli.context import Exit
 from dkronpy.cli.output import Column, Field, Listing
 from dkronpy.cli.parser import add_command, add_group
 

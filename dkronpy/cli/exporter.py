@@ -7,7 +7,7 @@ from contextlib import AsyncExitStack
 from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.agent_options import add_agent_command, load_config
-from dkronpy.cli.exits import CommandError, Exit
+from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.parser import count, make_parser
 
 if TYPE_CHECKING:
@@ -93,7 +93,7 @@ async def _exported(settings: Settings, own: Namespace) -> bytes | None:
     from aiohttp import web
 
     from dkronpy import __version__
-    from dkronpy.agent.resources import StartError
+    from dkronpy.agent.startup import StartError
     from dkronpy.agent.stores import open_history
     from dkronpy.config.addresses import Address
     from dkronpy.exporter import Exporter

@@ -8,14 +8,13 @@ from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.import_jobs import MORE, import_jobs
 from dkronpy.cli.parser import add_command
-from dkronpy.cli.progress import Progress
+from dkronpy.cli.terminal import Progress
 
 if TYPE_CHECKING:
     from argparse import ArgumentParser, Namespace
     from collections.abc import Callable
 
-    from dkronpy.cli.context import Context
-    from dkronpy.cli.exits import Exit
+    from dkronpy.cli.context import Context, Exit
     from dkronpy.cli.parser import Subcommands
     from dkronpy.importing.dump import Dump
 
@@ -88,7 +87,7 @@ def _add_keyspace(command: ArgumentParser) -> None:
 
 
 def import_boltdb(context: Context, arguments: Namespace) -> Exit:
-    from dkronpy.importing.files import read_boltdb
+    from dkronpy.importing.dkron_sources import read_boltdb
 
     return _import(context, arguments, lambda: read_boltdb(arguments.file, arguments.keyspace))
 
@@ -102,8 +101,7 @@ def import_store(context: Context, arguments: Namespace) -> Exit:
 
 
 def import_dkron(context: Context, arguments: Namespace) -> Exit:
-    from dkronpy.importing.files import read_json
-    from dkronpy.importing.server import read_server
+    from dkronpy.importing.dkron_sources import read_json, read_server
 
     source: str = arguments.source
 

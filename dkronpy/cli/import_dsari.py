@@ -7,11 +7,11 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.exits import CommandError, Exit
+from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.import_jobs import MORE, import_jobs
 from dkronpy.cli.output import Format, Listing, plain
 from dkronpy.cli.parser import add_command, add_pairs
-from dkronpy.cli.progress import Progress
+from dkronpy.cli.terminal import Progress
 
 if TYPE_CHECKING:
     from argparse import ArgumentParser, Namespace
@@ -92,7 +92,7 @@ def _add_timezone(command: Any) -> None:
 
 
 def import_dsari(context: Context, arguments: Namespace) -> Exit:
-    from dkronpy.dsari.problems import InvalidConfig
+    from dkronpy.dsari.values import InvalidConfig
     from dkronpy.importing.dsari import read_dsari
 
     stored = context.client.jobs()
@@ -122,9 +122,8 @@ def _define_groups(context: Context, arguments: Namespace, groups: Mapping[str, 
 
 def _import_with_history(context: Context, arguments: Namespace, found: Found, jobs: Sequence[Job]) -> Exit:
     """Import the jobs, then their runs. Unless --allow-loss is given, import nothing if a part would be lost."""
-    from dkronpy.importing.dsari import names_of, with_runs
-    from dkronpy.importing.dsari_database import read_rows
-    from dkronpy.importing.dsari_place import find_place
+    from dkronpy.importing.dsari import find_place, names_of, with_runs
+    from dkronpy.importing.dsari_runs import read_rows
 
     with _reading():
         place = find_place(arguments.directory, found.values, arguments.data_dir, arguments.database)
@@ -201,8 +200,7 @@ def _reading() -> Generator[None]:
 
 
 def _read_runs(database: str, timezone: str) -> Runs:
-    from dkronpy.importing.dsari_database import read_rows
-    from dkronpy.importing.dsari_runs import COLUMNS, Runs
+    from dkronpy.importing.dsari_runs import COLUMNS, Runs, read_rows
 
     with _reading(), Progress("reading run") as progress:
         return Runs(progress.count(read_rows(database, "runs", COLUMNS, timezone)))
@@ -212,7 +210,7 @@ def _losses(
     context: Context, runs: Runs, jobs: Mapping[str, Any], stored: Container[str], data_dir: Path | None
 ) -> list[str]:
     """Return a line for everything that the history would not keep, and one that says how to change that."""
-    from dkronpy.importing.dsari_losses import losses
+    from dkronpy.importing.dsari_transfer import losses
 
     with _reading():
         found = sorted(losses(context.client, runs, jobs, stored, data_dir, time.time_ns()))

@@ -5,9 +5,9 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Any, Final
 
-from dkronpy.cli.exits import CommandError, Exit
+from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.output import Format, Listing, plain, state_style
-from dkronpy.cli.progress import Progress
+from dkronpy.cli.terminal import Progress
 
 if TYPE_CHECKING:
     from argparse import Namespace

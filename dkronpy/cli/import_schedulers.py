@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.exits import CommandError, Exit
+from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.files import display_name, read_data, read_text
 from dkronpy.cli.import_jobs import MORE, import_jobs
 from dkronpy.cli.output import plain
@@ -148,7 +148,7 @@ def _print_recorded(context: Context, arguments: Namespace) -> Exit:
     """Print one crontab with its commands recorded. What can't be decoded or wrapped stays as it is, because the output
     may replace the crontab at once."""
     from dkronpy.importing.crontab_files import Given, crontab_of
-    from dkronpy.importing.recorded_crontab import recorded
+    from dkronpy.importing.crontab_matching import recorded
 
     if len(arguments.files) > 1:
         raise CommandError("--record prints one crontab: name one file", Exit.USAGE)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from dkronpy.cli.output import Field, pairs, state_style
-from dkronpy.cli.times import show_blackout, show_relative, show_time
-from dkronpy.model.duration import show_span
+from dkronpy.cli.terminal import show_blackout, show_relative, show_time
+from dkronpy.model.units import show_span
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -5,12 +5,12 @@ from __future__ import annotations
 from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.exits import Exit
-from dkronpy.cli.fires import fire_listing
+from dkronpy.cli.context import Exit
 from dkronpy.cli.job_details import job_fields, job_state, parents
 from dkronpy.cli.output import Column, Field, Listing, pairs, state_style
 from dkronpy.cli.parser import add_command, add_group, add_pairs, count, when
-from dkronpy.cli.times import show_relative, show_time
+from dkronpy.cli.schedules import fire_listing
+from dkronpy.cli.terminal import show_relative, show_time
 
 if TYPE_CHECKING:
     from argparse import Namespace

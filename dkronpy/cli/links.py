@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.exits import Exit
+from dkronpy.cli.context import Exit
 from dkronpy.cli.output import Column, Listing
 from dkronpy.cli.parser import add_command, add_group, add_pairs
-from dkronpy.cli.times import show_relative, show_time
+from dkronpy.cli.terminal import show_relative, show_time
 
 if TYPE_CHECKING:
     from argparse import Namespace

@@ -9,8 +9,7 @@ import sys
 from typing import TYPE_CHECKING
 
 from dkronpy.cli.commands import build_parser, words
-from dkronpy.cli.context import Context
-from dkronpy.cli.exits import CommandError, Exit
+from dkronpy.cli.context import CommandError, Context, Exit
 from dkronpy.cli.output import OutputError, plain
 from dkronpy.client import ClientError, NotFound, Refused, Unavailable, Untrusted
 

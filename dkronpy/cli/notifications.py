@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.exits import CommandError, Exit
+from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.output import Column, Field, Listing, state_style
 from dkronpy.cli.parser import add_command, add_group, count
-from dkronpy.cli.times import show_time
+from dkronpy.cli.terminal import show_time
 
 if TYPE_CHECKING:
     from argparse import Namespace

@@ -8,9 +8,9 @@ from datetime import UTC, datetime
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
-from dkronpy.cli.exits import Exit
+from dkronpy.cli.context import Exit
 from dkronpy.cli.output import Format
-from dkronpy.cli.times import parse_when
+from dkronpy.cli.terminal import parse_when
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence

@@ -9,9 +9,9 @@ from collections import defaultdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.exits import CommandError, Exit
+from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.parser import add_command, count, when
-from dkronpy.cli.progress import Progress
+from dkronpy.cli.terminal import Progress
 from dkronpy.client import Job, NotFound, Refused
 
 if TYPE_CHECKING:

@@ -10,9 +10,9 @@ from urllib.parse import quote
 
 from dkronpy.cli.executions import cause
 from dkronpy.cli.stats import ENDED, duration, stats_of
-from dkronpy.cli.times import show_time
+from dkronpy.cli.terminal import show_time
 from dkronpy.client import Day, Execution, Job
-from dkronpy.model.duration import show_span
+from dkronpy.model.units import show_span
 
 _STYLE: Final = """
 :root {

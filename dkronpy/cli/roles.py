@@ -5,10 +5,10 @@ from __future__ import annotations
 from argparse import BooleanOptionalAction
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.cli.exits import CommandError, Exit
+from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.output import Column, Field, Listing, pairs
 from dkronpy.cli.parser import add_command, add_group, add_pairs
-from dkronpy.cli.times import show_time
+from dkronpy.cli.terminal import show_time
 from dkronpy.client import NotFound
 
 if TYPE_CHECKING:

@@ -5,11 +5,11 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.exits import CommandError, Exit
+from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.files import read_argument
 from dkronpy.cli.output import Column, Listing
 from dkronpy.cli.parser import add_command, add_group
-from dkronpy.cli.times import show_time
+from dkronpy.cli.terminal import show_time
 
 if TYPE_CHECKING:
     from argparse import Namespace

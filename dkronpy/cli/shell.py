@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from dkronpy.cli.exits import Exit
+from dkronpy.cli.context import Exit
 from dkronpy.cli.parser import add_command
 
 if TYPE_CHECKING:

@@ -8,10 +8,10 @@ from datetime import datetime
 from math import ceil
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from dkronpy.cli.exits import Exit
+from dkronpy.cli.context import Exit
 from dkronpy.cli.output import Column, Listing
 from dkronpy.cli.parser import add_command, count, when
-from dkronpy.model.duration import show_span
+from dkronpy.model.units import show_span
 
 if TYPE_CHECKING:
     from argparse import Namespace

@@ -1,12 +1,20 @@
-"""The terminal that standard output is connected to: its size and colours, and how texts fit on it."""
+"""Writing for people: the terminal, a progress line, and times."""
 
 from __future__ import annotations
 
 import os
 import sys
+import time
 import unicodedata
+from collections.abc import Iterable, Iterator
+from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from itertools import accumulate
+from typing import Final, Self, TypeVar
+
+from dkronpy.model.units import parse_with_unit, show_span
+
+# ---- The terminal that standard output is connected to: its size and colours, and how texts fit on it.
 
 _UNLIMITED = 200
 """The width if there is no terminal."""
@@ -85,3 +93,103 @@ def _columns(character: str) -> int:
     if unicodedata.category(character) in ("Mn", "Me", "Cf"):
         return 0
     return 2 if unicodedata.east_asian_width(character) in ("W", "F") else 1
+
+
+# ---- A progress line on standard error, shown only on a terminal.
+
+_INTERVAL: Final = 0.2
+"""Seconds between two updates."""
+
+
+T = TypeVar("T")
+
+
+class Progress:
+    """Shows a counter while the `with` block runs, and clears the line at its end."""
+
+    def __init__(self, label: str) -> None:
+        self._label = label
+        self._shown = 0.0
+        self._width = 0
+        self._counted = 0
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._show("")
+
+    def update(self, done: int, total: int | None = None) -> None:
+        if sys.stderr.isatty() and time.monotonic() - self._shown >= _INTERVAL:
+            self._shown = time.monotonic()
+            self._show(f"{self._label} {done}" + (f"/{total}" if total is not None else ""))
+
+    def count(self, items: Iterable[T], total: int | None = None) -> Iterator[T]:
+        """Yield the items, and show how many this line has counted, also in earlier calls."""
+        for item in items:
+            yield item
+            self._counted += 1
+            self.update(self._counted, total)
+
+    def _show(self, text: str) -> None:
+        if text or self._width:
+            sys.stderr.write(f"\r{text.ljust(self._width)}" + ("" if text else "\r"))
+            sys.stderr.flush()
+            self._width = len(text)
+
+
+# ---- Parse times on the command line, and format times and durations for people.
+
+WHEN = "RFC 3339, a local time like 2026-11-21T07:30, a duration back (2h) or ahead (+2h), or now"
+
+
+def parse_when(text: str, now: datetime) -> str:
+    """Parse a time in one of the forms of `WHEN`, and return it as RFC 3339 in UTC. Raises ValueError."""
+    written = text.strip()
+    try:
+        if written == "now":
+            time = now
+        elif written[:1] == "+":
+            time = now + _span(written[1:])
+        elif written[4:5] == "-":
+            time = datetime.fromisoformat(written)
+        else:
+            time = now - _span(written.removeprefix("-"))
+        return time.astimezone(UTC).isoformat().replace("+00:00", "Z")
+    except (ValueError, OverflowError) as error:
+        raise ValueError(f"{text!r} is not a time: write {WHEN}") from error
+
+
+def _span(text: str) -> timedelta:
+    return timedelta(microseconds=parse_with_unit(text) // 1000)
+
+
+def show_time(text: str | None) -> str:
+    """Format an RFC 3339 time to the second in this machine's time zone; `-` for none."""
+    return f"{datetime.fromisoformat(text).astimezone():%Y-%m-%d %H:%M:%S}" if text else "-"
+
+
+def show_relative(text: str | None, now: datetime) -> str:
+    """Format an RFC 3339 time relative to now: `in 5m`, `2h 5m ago`; `-` for none."""
+    if not text:
+        return "-"
+    seconds = (datetime.fromisoformat(text) - now).total_seconds()
+    if abs(seconds) < 1:
+        return "now"
+    return f"in {show_span(seconds)}" if seconds > 0 else f"{show_span(-seconds)} ago"
+
+
+def show_elapsed(start: str | None, end: str | None, now: datetime) -> str:
+    """Format how long something took, or has taken so far."""
+    if not start:
+        return "-"
+    until = datetime.fromisoformat(end) if end else now
+    return show_span(max(0.0, (until - datetime.fromisoformat(start)).total_seconds()))
+
+
+def show_blackout(blackout: dict[str, str]) -> str:
+    """Format a period in which nothing happens."""
+    if blackout.get("schedule"):
+        zone = f" ({blackout['timezone']})" if blackout.get("timezone") else ""
+        return f"{blackout['schedule']} for {blackout.get('duration')}{zone}"
+    return f"{blackout.get('start')} to {blackout.get('end')}"

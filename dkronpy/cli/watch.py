@@ -8,12 +8,11 @@ from datetime import UTC, datetime
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
+from dkronpy.cli.context import Exit
 from dkronpy.cli.executions import cause
-from dkronpy.cli.exits import Exit
 from dkronpy.cli.output import Column, plain, state_style
 from dkronpy.cli.parser import add_command
-from dkronpy.cli.terminal import shortened, width
-from dkronpy.cli.times import show_elapsed, show_relative
+from dkronpy.cli.terminal import shortened, show_elapsed, show_relative, width
 from dkronpy.client import Unavailable, Unreachable
 
 if TYPE_CHECKING:

@@ -14,17 +14,18 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from dkronpy.client.api import DEFAULT_URL, Client
-from dkronpy.client.errors import (
+from dkronpy.client.values import (
+    Chunk,
     ClientError,
     Conflict,
     FieldError,
     NotFound,
+    Piece,
     Refused,
     Unavailable,
     Unreachable,
     Untrusted,
 )
-from dkronpy.client.pieces import Chunk, Piece
 
 if TYPE_CHECKING:
     from dkronpy.client.aio import AsyncClient

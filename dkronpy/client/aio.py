@@ -7,11 +7,9 @@ from typing import TYPE_CHECKING, Any, Final, Self
 from urllib.parse import quote
 
 from dkronpy.client.aio_transport import AsyncTransport
-from dkronpy.client.certificates import certificates
 from dkronpy.client.encoding import encoded
-from dkronpy.client.errors import Unavailable, Unreachable
-from dkronpy.client.pieces import Chunk, Piece
-from dkronpy.client.waiting import Waiting
+from dkronpy.client.transport import Waiting
+from dkronpy.client.values import Chunk, Piece, Unavailable, Unreachable, certificates
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Mapping, Sequence

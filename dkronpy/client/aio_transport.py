@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 from aiohttp import ClientError, ClientSession, ClientTimeout, TCPConnector
 
-from dkronpy.client.errors import Unreachable
 from dkronpy.client.tls import context
 from dkronpy.client.transport import EventParser, check, checked_url, headers_for, unreachable
+from dkronpy.client.values import Unreachable
 from dkronpy.tls.outgoing import renewed_context
 
 if TYPE_CHECKING:
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from aiohttp import ClientResponse
 
-    from dkronpy.client.certificates import Certificates
+    from dkronpy.client.values import Certificates
 
 _BROKEN: Final = (ClientError, OSError, asyncio.TimeoutError, UnicodeError, ValueError)
 """What aiohttp raises if no complete response arrives. ValueError means an invalid host name or a line that is too

@@ -6,12 +6,9 @@ import json
 from typing import TYPE_CHECKING, Any, Final, Self
 from urllib.parse import quote
 
-from dkronpy.client.certificates import certificates
 from dkronpy.client.encoding import encoded
-from dkronpy.client.errors import Unavailable, Unreachable
-from dkronpy.client.pieces import Chunk, Piece
-from dkronpy.client.transport import Transport
-from dkronpy.client.waiting import Waiting
+from dkronpy.client.transport import Transport, Waiting
+from dkronpy.client.values import Chunk, Piece, Unavailable, Unreachable, certificates
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
     from _typeshed import WriteableBuffer as Buffer
 
-    from dkronpy.client.certificates import Certificates
+    from dkronpy.client.values import Certificates
 
 _LONGEST_LINE: Final = 65536
 _MOST_HEADERS: Final = 100

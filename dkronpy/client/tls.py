@@ -6,13 +6,13 @@ import errno
 import ssl
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.client.errors import Unreachable, Untrusted
+from dkronpy.client.values import Unreachable, Untrusted
 from dkronpy.tls.outgoing import Files, UnusableFile
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from dkronpy.client.certificates import Certificates
+    from dkronpy.client.values import Certificates
 
 _EXPIRED: Final = 10
 """OpenSSL's X509_V_ERR_CERT_HAS_EXPIRED."""

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from dkronpy.config.addresses import Address
-from dkronpy.config.choices import Backend, JobDirRemove, LogFormat, LogLevel, Profile
-from dkronpy.config.keys import ConfigError, Group
+from dkronpy.config.keys import Backend, ConfigError, Group, JobDirRemove, LogFormat, LogLevel, Profile
 from dkronpy.config.loading import Loaded, add_agent_arguments, load
 from dkronpy.config.settings import Settings, changes, reloaded
 from dkronpy.config.tokens import Scope, Token

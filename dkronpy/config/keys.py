@@ -1,17 +1,19 @@
-"""The description of a setting, and its names in flags, the environment and files."""
+"""How settings are declared and named."""
 
 from __future__ import annotations
 
 import difflib
 import re
 from dataclasses import dataclass
-from enum import Enum, auto
+from enum import Enum, StrEnum, auto
 from typing import TYPE_CHECKING
 
 from dkronpy.logs import one_line
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
+
+# ---- The description of a setting, and its names in flags, the environment and files.
 
 
 class ConfigError(Exception):
@@ -106,3 +108,96 @@ def suggestion(wrong: str, allowed: Iterable[str], prefix: str = "") -> str:
     if not matches:
         matches = [name for name in folded if wrong.lower() in re.split("[-_]", name)]
     return f" (did you mean {prefix}{folded[matches[0]]}?)" if len(matches) == 1 else ""
+
+
+# ---- Keys of Dkron (of any version) that have no effect here. They are accepted with a warning.
+
+_REASONS = {
+    "metrics are always served at /metrics": ["otel-endpoint", "enable-prometheus"],
+    "the election of the leader needs no tuning": [
+        *("raft-multiplier", "raft-duration", "fast", "bootstrap", "node-id", "reconcileinterval"),
+    ],
+    "gossip has fixed time limits": [
+        *("serf-reconnect-timeout", "reconnect-interval", "reconnect-timeout", "tombstone-timeout"),
+        *("snapshot-path", "keyring-file", "rejoin-after-leave", "disable-name-resolution", "interface"),
+    ],
+    "to use TLS, write https:// in backend-machine or set backend-ca-file, backend-cert-file and backend-key-file": [
+        *("backend-tls", "etcd-config-file-path"),
+    ],
+    "see Security in docs/configuration.md": [
+        *("username", "password", "cert-file", "key-file", "trusted-ca-file", "client-cert-auth"),
+        *("client-crl-file", "auto-tls", "disable-http-tls", "acl", "federation-mode"),
+    ],
+    "the leader repeats an order until the node answers": [
+        *("agent-run-max-retries", "agent-run-retry-initial-interval", "agent-run-retry-max-interval"),
+    ],
+    "every server has the dashboard": ["ui"],
+    "dkronpy never reports usage": ["disable-usage-stats"],
+    "dkronpy has no such mode": ["devmode"],
+}
+IGNORED: dict[str, str] = {name: reason for reason, names in _REASONS.items() for name in names}
+"""Why each key has no effect."""
+IGNORED_SWITCHES = frozenset(
+    [
+        *("backend-tls", "enable-prometheus", "fast", "bootstrap", "rejoin-after-leave", "disable-name-resolution"),
+        *("client-cert-auth", "auto-tls", "disable-http-tls", "ui", "disable-usage-stats", "devmode"),
+    ]
+)
+"""The keys that take no value as a flag."""
+
+
+# ---- Settings with a fixed set of values.
+
+
+class Backend(StrEnum):
+    """The store that holds jobs and runs in flight."""
+
+    EMBEDDED = "embedded"
+    """SQLite in the data directory; for one server."""
+    ETCD = "etcd"
+    CONSUL = "consul"
+    ZOOKEEPER = "zookeeper"
+    REDIS = "redis"
+    DYNAMODB = "dynamodb"
+
+
+BACKEND_ALIASES = {"boltdb": "embedded", "etcdv3": "etcd", "zk": "zookeeper"}
+
+
+class JobDirRemove(StrEnum):
+    """How to handle a job that disappears from the job directory."""
+
+    DISABLE = "disable"
+    """Disable it until it is back; keep its history."""
+    DELETE = "delete"
+    """Delete it with its history."""
+
+
+class Profile(StrEnum):
+    """The timing of gossip."""
+
+    LAN = "lan"
+    """Nodes in one network."""
+    WAN = "wan"
+    """Nodes far apart: slower to suspect a failure."""
+    LOCAL = "local"
+    """Nodes on one machine: faster."""
+
+
+class LogLevel(StrEnum):
+    """The lowest level that is logged."""
+
+    DEBUG = "debug"
+    INFO = "info"
+    WARNING = "warning"
+    ERROR = "error"
+    CRITICAL = "critical"
+
+
+class LogFormat(StrEnum):
+    """The format of log lines."""
+
+    TEXT = "text"
+    """Readable text."""
+    JSON = "json"
+    """One object per line."""

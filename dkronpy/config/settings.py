@@ -11,15 +11,23 @@ from pydantic import AfterValidator, BeforeValidator, ConfigDict, Field, Validat
 
 from dkronpy.config import values
 from dkronpy.config.addresses import Address, parse_address, reachable_ip
-from dkronpy.config.choices import BACKEND_ALIASES, Backend, JobDirRemove, LogFormat, LogLevel, Profile
-from dkronpy.config.keys import About, Group, Key, Kind
-from dkronpy.config.notification_settings import NotificationSettings
-from dkronpy.config.sign_in_settings import SignInSettings
+from dkronpy.config.keys import (
+    BACKEND_ALIASES,
+    About,
+    Backend,
+    Group,
+    JobDirRemove,
+    Key,
+    Kind,
+    LogFormat,
+    LogLevel,
+    Profile,
+)
+from dkronpy.config.sections import NotificationSettings, SignInSettings
 from dkronpy.config.tokens import Token
-from dkronpy.model.duration import format_duration, parse_duration
 from dkronpy.model.retention import NO_LIMIT
-from dkronpy.model.size import parse_size
-from dkronpy.node.allowed_command import parse as parse_command
+from dkronpy.model.units import format_duration, parse_duration, parse_size
+from dkronpy.node.limits import parse as parse_command
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -1,19 +1,48 @@
-"""Read values as text from the command line, the environment and a file, each with its place."""
+"""Where the values of settings come from."""
 
 from __future__ import annotations
 
 import os
 import re
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, cast
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, cast
 
-from dkronpy.config.dkron_keys import IGNORED, IGNORED_SWITCHES
-from dkronpy.config.keys import PREFIX, Key, Kind, suggestion, variable
-from dkronpy.config.texts import SUFFIXES, read_config, scalar_text, unquoted
+from dkronpy.config.keys import IGNORED, IGNORED_SWITCHES, PREFIX, Key, Kind, suggestion, variable
+from dkronpy.files.documents import parse_one
+from dkronpy.files.text import read_text
+from dkronpy.model.scalars import as_text
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
-    from pathlib import Path
+
+# ---- Reads the text of values in configuration files and variables. Each setting parses `8:30`, `no` or `0012` itself.
+
+SUFFIXES: Final = (".yml", ".yaml", ".json", ".toml")
+
+
+def read_config(path: Path) -> object:
+    """Return the content of a file in the format of its suffix. Raises OSError, and ValueError with the place in the
+    file."""
+    return parse_one(read_text(path), path.suffix.lower())
+
+
+def scalar_text(value: object) -> str:
+    """Return the text of a value that is neither a map nor a list; "" for none. Raises ValueError."""
+    if isinstance(value, (dict, list)):
+        raise ValueError(f"must be one value, not a {'map' if isinstance(value, dict) else 'list'}")
+    return "" if value is None else str(as_text(value))
+
+
+def unquoted(text: str) -> str:
+    """Return a value without the blanks and quotes around it. Docker keeps the quotes of an --env-file, and of
+    `NAME="value"` in a list of a compose file."""
+    text = text.strip()
+    quote = text[:1]
+    return text[1:-1].strip() if len(text) > 1 and quote in "\"'" and text.find(quote, 1) == len(text) - 1 else text
+
+
+# ---- Read values as text from the command line, the environment and a file, each with its place.
 
 OTHER_SUFFIXES = (".hcl", ".properties")
 """Dkron reads these too; dkronpy does not."""

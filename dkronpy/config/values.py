@@ -18,11 +18,11 @@ from pydantic import AfterValidator, BeforeValidator
 
 from dkronpy.config.addresses import Address, parse_address
 from dkronpy.config.keys import suggestion
-from dkronpy.model.duration import format_duration, parse_duration
 from dkronpy.model.executors import BUILT_IN
 from dkronpy.model.processors import syslog_address
 from dkronpy.model.retention import MOST_RUNS as MAX_COUNT
 from dkronpy.model.scalars import as_switch
+from dkronpy.model.units import format_duration, parse_duration
 from dkronpy.plugins.found import EXECUTORS, offered
 from dkronpy.reports.template import parse
 

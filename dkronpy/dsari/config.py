@@ -10,14 +10,13 @@ from difflib import get_close_matches
 from typing import Any, Final, cast
 
 from dkronpy.dsari.config_files import Merged
-from dkronpy.dsari.environment import read_environment, to_text
-from dkronpy.dsari.problems import InvalidConfig, Problem
+from dkronpy.dsari.values import InvalidConfig, Problem, read_environment, to_text
 from dkronpy.model.document import written_fields
-from dkronpy.model.duration import SECOND, format_duration, parse_duration
 from dkronpy.model.environment import env_mistakes, environment_text
 from dkronpy.model.job import Job
 from dkronpy.model.scalars import as_switch, as_whole
-from dkronpy.model.shell_syntax import shell_syntax
+from dkronpy.model.shell import shell_syntax
+from dkronpy.model.units import SECOND, format_duration, parse_duration
 from dkronpy.model.unknown_fields import suggested_field, unknown_fields
 
 _NAME: Final = re.compile(r"[- A-Za-z0-9_+.:@]{1,64}")

@@ -14,13 +14,13 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final, cast
 
-from dkronpy.dsari.problems import InvalidConfig, Problem
+from dkronpy.dsari.values import InvalidConfig, Problem
 from dkronpy.files.documents import Number, parse_one
 from dkronpy.files.text import FormatError, decoded, read_bytes
 
 _FORMAT: Final = b"3"
-"""A prefix of the digested data. Change it and `AHEAD` in `dkronpy.catalog.sources` when unchanged files give different
-jobs than in the previous release."""
+"""A prefix of the digested data. Change it and `AHEAD` in `dkronpy.catalog.controls` when unchanged files give
+different jobs than in the previous release."""
 _YAML: Final = (".yaml", ".yml")
 _READ: Final = (*_YAML, ".json")
 _PAGE: Final = 4096

@@ -1,4 +1,4 @@
-"""Convert dsari's jobs into jobs of the cluster."""
+"""Converts dsari's jobs and their names."""
 
 from __future__ import annotations
 
@@ -12,14 +12,38 @@ import msgspec
 from dkronpy.api.definitions import checked_job, merge, warnings_of
 from dkronpy.dsari.config import DsariConfig, DsariJob, parse
 from dkronpy.dsari.config_files import Merged, read
-from dkronpy.dsari.names import unique_names
-from dkronpy.dsari.problems import InvalidConfig, Problem
-from dkronpy.model.duration import SECOND, format_duration
+from dkronpy.dsari.values import InvalidConfig, Problem
 from dkronpy.model.fields import SpecError
 from dkronpy.model.job import Concurrency, Hash, Job
-from dkronpy.model.mailto import RECEIVERS, told
-from dkronpy.planning.environment import JOB_GROUP
+from dkronpy.model.names import RECEIVERS, Names, is_made_from, name_for, told
+from dkronpy.model.units import SECOND, format_duration
+from dkronpy.planning.targeting import JOB_GROUP
 from dkronpy.schedule.hashing import earlier_weekday
+
+# ---- Chooses the names that dsari's jobs have here.
+
+
+def unique_names(config: DsariConfig, stored: Iterable[Job] = ()) -> dict[str, str]:
+    """Return the name of each job here. Names that would become the same one are numbered.
+
+    `stored` are the jobs that earlier versions of the configuration have defined. They keep their names, whatever is
+    added or removed, because their history belongs to the name. Nobody else gets the name of a job that was removed."""
+    former: dict[str, str] = {}
+    removed: list[str] = []
+    for job in stored:
+        original = job.hash_id or job.name
+        if is_made_from(job.name, name_for(original)):  # otherwise hash_id was set for other reasons
+            former[original] = job.name
+            removed += [job.name] if job.removed_from else []
+    found = {job.name: former[job.name] for job in config.jobs if job.name in former}
+    names = Names(taken=[*found.values(), *removed])
+    new = [job.name for job in config.jobs if job.name not in found]
+    for original in sorted(new, key=lambda name: name_for(name) != name):  # names that are valid here stay as they are
+        found[original] = names.new(original)
+    return found
+
+
+# ---- Convert dsari's jobs into jobs of the cluster.
 
 ANY_SERVER: Final = {"dkron_server": "true:1"}
 """The default tags: a job without tags runs on any one server, because dsari runs it on one machine."""

@@ -1,19 +1,24 @@
-"""Claiming the lead: the rules for when a server may, and the commit that raises the epoch.
-
-A server that Raft has elected claims once per election. Whatever Raft says, any server may claim once it has seen
-neither a renewal of the lease nor another claim for a whole lease. This covers two servers of which one is dead, and an
-elected server that can't reach the store."""
+"""Claiming the lead, also of a store that was restored."""
 
 from __future__ import annotations
 
+import logging
 import random
 from collections.abc import Callable, Sequence
 from typing import Final
 
 from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.mirror import EMPTY, Held
+from dkronpy.catalog.mirror import EMPTY, Held, Mirror
 from dkronpy.model.records import Epoch
-from dkronpy.store.contract import Guard, Put, Store, StoreError
+from dkronpy.store.contract import Delete, Guard, Operation, Put, Store, StoreError, batches
+
+log = logging.getLogger(__name__)
+
+# ---- Claiming the lead: the rules for when a server may, and the commit that raises the epoch.
+#
+# A server that Raft has elected claims once per election. Whatever Raft says, any server may claim once it has seen
+# neither a renewal of the lease nor another claim for a whole lease. This covers two servers of which one is dead, and
+# an elected server that can't reach the store.
 
 LEASE: Final = 5.0
 """Seconds without a renewal after which the lease has expired."""
@@ -115,3 +120,33 @@ async def outbid(store: Store, keys: Keys, held: Held[Epoch], seen: int, now: Ca
     """Keep the lead with an epoch above the one that a node has `seen`. Raises Conflict if another server leads."""
     epoch = Epoch(max(held.value.epoch, seen) + 1, held.value.node, now())
     return Held(epoch, await store.commit([Guard(keys.epoch(), held.revision)], [Put(keys.epoch(), encode(epoch))]))
+
+
+# ---- After the store was restored to an older state: writing back the current runs that it lacks.
+#
+# Servers that kept running still have them in memory. So runs that have ended don't run again, and the leader keeps
+# track of those in flight.
+
+
+async def write_back(store: Store, keys: Keys, mirror: Mirror, epoch: Held[Epoch]) -> None:
+    """Write what this server's mirror remembers, if the store still lacks it. Return when the mirror shows it. Raises
+    the store's errors; Conflict if another server leads."""
+    rollback, cursor = mirror.rollback, mirror.cursor
+    if rollback is None:
+        return
+    if (0 if cursor is None else cursor.value.commit) == rollback.stored:
+        operations: list[Operation] = [Delete(key) for key in rollback.finished]
+        operations += [
+            Put(key, encode(record)) for key, record in rollback.current.items() if keys.split(key)[1] in mirror.jobs
+        ]
+        guards = [Guard(keys.epoch(), epoch.revision)]
+        for batch in batches(operations):
+            await store.commit(guards, batch)
+        # The cursor comes last. If this ends halfway, the next leader writes everything again.
+        await mirror.reached(await store.commit(guards, [Put(keys.cursor(), encode(rollback.cursor))]))
+        log.warning(
+            "the store was restored to an older state: %d current runs were written back, %d finished ones removed",
+            len(operations) - len(rollback.finished),
+            len(rollback.finished),
+        )
+    mirror.rollback = None

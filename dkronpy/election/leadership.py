@@ -17,10 +17,9 @@ from typing import Protocol
 
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Change, Held, Mirror
-from dkronpy.election.claims import RENEWAL, STEP_DOWN, Claims, Deposed, Outdated, claim, outbid
+from dkronpy.election.claims import RENEWAL, STEP_DOWN, Claims, Deposed, Outdated, claim, outbid, write_back
 from dkronpy.election.election import Election
 from dkronpy.election.raft import TICK, Raft
-from dkronpy.election.recovery import write_back
 from dkronpy.model.records import Epoch, Lease
 from dkronpy.store.contract import Conflict, Guard, Put, Store, StoreError
 from dkronpy.tasks import TaskEnded, needed

@@ -16,9 +16,9 @@ import msgspec
 
 from dkronpy.executors.contract import Context, Failed
 from dkronpy.executors.found import AnyExecutor, find, read
+from dkronpy.model.environment import filled
 from dkronpy.model.execution import execution_id
 from dkronpy.model.order import Order
-from dkronpy.model.placeholder import filled
 from dkronpy.model.times import epoch_text
 from dkronpy.plugins.found import BrokenError
 

@@ -11,7 +11,7 @@ import msgspec
 
 from dkronpy.executors.contract import Executor, ExecutorOptions
 from dkronpy.model import executors
-from dkronpy.model.description import Description
+from dkronpy.model.options import Description
 from dkronpy.plugins.found import EXECUTORS, BrokenError, load, load_class, offered, package, report
 from dkronpy.plugins.options import describe, read_options
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 _OWN: Final[dict[str, str]] = {
     "docker": "dkronpy.executors.docker.executor:Docker",
-    "gcppubsub": "dkronpy.executors.gcppubsub.executor:GcpPubSub",
+    "gcppubsub": "dkronpy.executors.gcppubsub:GcpPubSub",
     "grpc": "dkronpy.executors.grpc.executor:Grpc",
     "kafka": "dkronpy.executors.kafka:Kafka",
     "kubernetes": "dkronpy.executors.kubernetes.executor:Kubernetes",

@@ -11,7 +11,7 @@ import msgspec
 
 from dkronpy.executors.contract import Failed, missing_package
 from dkronpy.executors.publisher import MAYBE, Publisher, PublisherOptions, check_addresses
-from dkronpy.model.placeholder import secrets_in
+from dkronpy.model.environment import secrets_in
 
 if TYPE_CHECKING:
     from nats.aio.client import Client

@@ -1,4 +1,4 @@
-"""What the executors for Kafka, NATS and RabbitMQ have in common: they send a message to one of several brokers."""
+"""What executors share that send a request or a message to a service."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import logging
 import re
 import ssl
 import sys
+from abc import abstractmethod
 from collections.abc import Awaitable, Callable, Container, Iterable
 from contextlib import AsyncExitStack
 from typing import Annotated, ClassVar, Final, TypeVar
@@ -14,14 +15,58 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from dkronpy.executors.contract import Context, Failed
-from dkronpy.executors.request import Request
-from dkronpy.executors.tls import TlsOptions
-from dkronpy.model.placeholder import secrets_in
+from dkronpy.executors.contract import Context, Executor, ExecutorOptions, Failed, O
+from dkronpy.model.environment import secrets_in
+from dkronpy.model.units import SECOND, format_duration
 from dkronpy.plugins.options import Duration
 from dkronpy.tls.outgoing import Files, UnusableFile, client_context, reason
 
 log = logging.getLogger(__name__)
+
+# ---- What executors have in common that send a request to a service and wait until it is confirmed.
+
+
+class Request(Executor[O]):
+    """Sends a request. The run only succeeds once the service has confirmed it."""
+
+    known = "nothing was sent"
+    """What is known of the request while it is not confirmed."""
+
+    async def run(self) -> None:
+        seconds = self.options.timeout
+        try:
+            async with asyncio.timeout(seconds or None):
+                await self.send()
+        except TimeoutError:
+            within = format_duration(round(seconds * SECOND))
+            raise Failed(f"not confirmed within {within}: {self.known}") from None
+        except asyncio.CancelledError:
+            print(f"dkron: not confirmed: {self.known}", flush=True)
+            raise
+
+    @abstractmethod
+    async def send(self) -> None:
+        """Send the request, keep `known` up to date, and return once it is confirmed. Raise Failed if it is refused."""
+
+
+# ---- The files for TLS that a job can name.
+
+
+class TlsOptions(ExecutorOptions, frozen=True, kw_only=True):
+    certificate: Annotated[str, "A PEM file with the client certificate."] = msgspec.field(
+        name="tlsCertificateFile", default=""
+    )
+    key: Annotated[str, "A PEM file with its key."] = msgspec.field(name="tlsCertificateKeyFile", default="")
+    authorities: Annotated[str, "A PEM file with the CAs to trust instead of the system's."] = msgspec.field(
+        name="tlsRootCAsFile", default=""
+    )
+
+    def __post_init__(self) -> None:
+        if bool(self.certificate) != bool(self.key):
+            raise ValueError("tlsCertificateFile: belongs to tlsCertificateKeyFile: write both or none")
+
+
+# ---- What the executors for Kafka, NATS and RabbitMQ have in common: they send a message to one of several brokers.
 
 _GOODBYE: Final = 2
 """Seconds that the connection has to close."""

@@ -1,10 +1,13 @@
-"""Reads text files as people, Windows and spreadsheets save them."""
+"""Text files and their changes."""
 
 from __future__ import annotations
 
 import codecs
+import os
 from pathlib import Path
 from typing import BinaryIO, Final
+
+# ---- Reads text files as people, Windows and spreadsheets save them.
 
 STANDARD_INPUT: Final = "standard input"
 """What messages call it."""
@@ -55,3 +58,18 @@ def decoded(data: bytes) -> str:
         line = text.count("\n", 0, text.index("\0")) + 1
         raise FormatError(f"line {line} contains a NUL character: save the file as text in UTF-8")
     return text.replace("\r\n", "\n").replace("\r", "\n")
+
+
+# ---- Notices that a file has changed.
+
+Version = tuple[int, int, int] | None
+
+
+def version_of(file: str | os.PathLike[str]) -> Version:
+    """Return what changes when the file is replaced or written to; None if there is no such file or it is out of
+    reach."""
+    try:
+        found = os.stat(file)
+    except OSError:
+        return None
+    return found.st_ino, found.st_ctime_ns, found.st_size

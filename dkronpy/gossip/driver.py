@@ -10,15 +10,21 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
-from dkronpy.gossip.codec.keyring import Keyring
+from dkronpy.gossip.codec.framing import (
+    MAX_PACKET,
+    Keyring,
+    PushPull,
+    StreamMessage,
+    StreamReader,
+    make_packet,
+    make_stream,
+    read_packet,
+)
 from dkronpy.gossip.codec.messages import Ack, Address, Ping, Refusal, User
 from dkronpy.gossip.codec.msgpack import CodecError
-from dkronpy.gossip.codec.packet import MAX_PACKET, make_packet, read_packet
-from dkronpy.gossip.codec.stream import PushPull, StreamMessage, StreamReader, make_stream
-from dkronpy.gossip.effects import Effect, SendPacket, StartPushPull, StreamPing
-from dkronpy.gossip.errors import UnreachableError
+from dkronpy.gossip.context import Effect, SendPacket, StartPushPull, StreamPing, UnreachableError
 from dkronpy.gossip.serf.serf import Serf
-from dkronpy.model.duration import SECOND
+from dkronpy.model.units import SECOND
 
 log = logging.getLogger(__name__)
 

@@ -11,9 +11,9 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.gossip.codec.keyring import Keyring
+from dkronpy.gossip.codec.framing import Keyring
 from dkronpy.gossip.codec.messages import Address
-from dkronpy.gossip.errors import GossipError
+from dkronpy.gossip.context import GossipError
 from dkronpy.gossip.serf.serf import Clocks
 
 log = logging.getLogger(__name__)

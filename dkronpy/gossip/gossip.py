@@ -12,31 +12,32 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from dkronpy.gossip.codec.keyring import Keyring
+from dkronpy.gossip.codec.framing import Keyring
 from dkronpy.gossip.codec.messages import Address
 from dkronpy.gossip.codec.msgpack import CodecError
 from dkronpy.gossip.codec.serf_messages import KeyRequest, KeyResponse, decode_as, encode_serf
-from dkronpy.gossip.driver import Driver, bind, resolve
-from dkronpy.gossip.effects import (
+from dkronpy.gossip.context import (
     Effect,
     EventReceived,
+    GossipError,
     KeyringChanged,
     LeaveDone,
     MembersChanged,
     NameLost,
+    NameTakenError,
     QueryAcked,
     QueryAnswered,
     QueryClosed,
+    UnreachableError,
 )
-from dkronpy.gossip.errors import GossipError, NameTakenError, UnreachableError
+from dkronpy.gossip.driver import Driver, bind, resolve
 from dkronpy.gossip.files import Files, Remembered
-from dkronpy.gossip.pauses import pauses
-from dkronpy.gossip.profile import LAN, Profile
+from dkronpy.gossip.profile import LAN, Profile, pauses
 from dkronpy.gossip.serf.internal_queries import InternalName
+from dkronpy.gossip.serf.members import TagsError
 from dkronpy.gossip.serf.serf import Serf
-from dkronpy.gossip.serf.tags import TagsError
-from dkronpy.model.duration import SECOND
 from dkronpy.model.member import Member, MemberStatus
+from dkronpy.model.units import SECOND
 from dkronpy.tasks import needed
 
 log = logging.getLogger(__name__)

@@ -1,12 +1,15 @@
-"""The timing of gossip: memberlist's and serf's settings for three kinds of network. All times are in ns."""
+"""The timing of gossip."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
 import msgspec
 
-from dkronpy.model.duration import parse_duration
+from dkronpy.model.units import parse_duration
+
+# ---- The timing of gossip: memberlist's and serf's settings for three kinds of network. All times are in ns.
 
 
 class Profile(msgspec.Struct, frozen=True, kw_only=True):
@@ -92,3 +95,16 @@ LOCAL: Final = Profile(
 """Nodes on one machine. Faster."""
 
 PROFILES: Final = {"lan": LAN, "wan": WAN, "local": LOCAL}
+
+
+# ---- Pauses between attempts to reach a node that may be starting.
+
+_FIRST: Final = 0.5
+
+
+def pauses(longest: float) -> Iterator[float]:
+    """Yield pauses in seconds without end: first a short one, then twice as long each time, up to `longest`."""
+    pause = _FIRST
+    while True:
+        yield min(pause, longest)
+        pause = min(2 * pause, longest)

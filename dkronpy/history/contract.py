@@ -1,19 +1,108 @@
-"""The interface of every history. All writes are idempotent: after an error, the writer simply repeats them."""
+"""The contract of a history."""
 
 from __future__ import annotations
 
+import binascii
 from abc import ABC, abstractmethod
+from base64 import b64decode, urlsafe_b64encode
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from types import MappingProxyType
-from typing import Final
+from typing import Annotated, Final
 
 import msgspec
 
-from dkronpy.history.acts import Acts
+from dkronpy.model.activity import Act
 from dkronpy.model.execution import Execution, OutputChunk, State
 from dkronpy.model.figures import JobFigures
 from dkronpy.model.retention import NO_LIMIT
+
+# ---- The record of acts in a history. It receives copies of those in the store, which are then pruned there.
+
+
+class ActQuery(msgspec.Struct, frozen=True):
+    """Selects acts for which every condition holds; an empty one means any. Ids begin with the time (20 digits, ns):
+    `since` is the first one, and `before` follows the last one."""
+
+    by: str = ""
+    action: str = ""
+    kind: str = ""
+    names: frozenset[str] = frozenset()
+    origin: str = ""
+    allowed: bool | None = None
+    since: str = ""
+    before: str = ""
+
+    def matches(self, id: str, act: Act) -> bool:
+        return (
+            self.by in ("", act.by)
+            and self.action in ("", act.action)
+            and self.kind in ("", act.kind)
+            and (not self.names or act.name in self.names)
+            and self.origin in ("", act.origin)
+            and self.allowed in (None, act.allowed)
+            and self.since <= id
+            and (not self.before or id < self.before)
+        )
+
+
+Found = tuple[str, Act]
+"""An act with its id."""
+
+
+class Acts(ABC):
+    @abstractmethod
+    async def write(self, acts: Mapping[str, Act]) -> None:
+        """Store some hundred acts durably, by id. They replace those with the same ids. Raises HistoryError."""
+
+    @abstractmethod
+    async def newest(self, query: ActQuery, limit: int) -> Sequence[Found]:
+        """Return the newest acts that match, in that order. Raises HistoryError."""
+
+    @abstractmethod
+    async def prune(self, before: str) -> None:
+        """Delete acts with ids before this one, some thousand at most. Raises HistoryError."""
+
+
+# ---- Cursors: opaque texts that hold the position of the last execution listed.
+
+_Int64 = Annotated[int, msgspec.Meta(ge=-(1 << 63), le=(1 << 63) - 1)]
+
+
+class Position(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """A position in the order of a query: group and attempt descending, then node and job ascending."""
+
+    group: _Int64
+    attempt: _Int64
+    node: str
+    job: str
+
+
+_decoder = msgspec.msgpack.Decoder(Position)
+
+
+def encode_cursor(execution: Execution) -> str:
+    """Return the URL-safe cursor that continues after `execution`."""
+    return encode_position(Position(execution.group, execution.attempt, execution.node, execution.job))
+
+
+def encode_position(position: Position) -> str:
+    """Return the cursor that continues after a position."""
+    return urlsafe_b64encode(msgspec.msgpack.encode(position)).rstrip(b"=").decode()
+
+
+def decode_cursor(text: str) -> Position:
+    """Return the position in a cursor. Raises ValueError for any other text."""
+    try:
+        data = b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
+        return _decoder.decode(data)
+    except (binascii.Error, ValueError, msgspec.MsgspecError) as error:
+        raise ValueError(
+            f"not a cursor of this list: {text[:80]!r}; use the cursor from the previous answer unchanged"
+        ) from error
+
+
+# ---- The interface of every history. All writes are idempotent: after an error, the writer simply repeats them.
 
 
 class HistoryError(Exception):

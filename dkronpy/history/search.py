@@ -11,8 +11,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.history.contract import LOOKED_AT, History, Output, Query, Slice
-from dkronpy.history.cursor import encode_cursor
+from dkronpy.history.contract import LOOKED_AT, History, Output, Query, Slice, encode_cursor
 from dkronpy.history.rules import deleted
 from dkronpy.model.execution import Execution
 

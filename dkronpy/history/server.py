@@ -1,29 +1,103 @@
-"""A history in a database server: reads share a few connections, writes follow each other."""
+"""A history in a database server."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
 from abc import abstractmethod
-from collections.abc import Sequence
-from contextlib import AbstractAsyncContextManager, nullcontext
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
+from ssl import SSLContext
+from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
 
 import msgspec
 
-from dkronpy.history.connections import C, Connections
 from dkronpy.history.contract import HistoryError
-from dkronpy.history.database import DatabaseHistory
-from dkronpy.history.turns import Turns
+from dkronpy.history.database import DatabaseHistory, Turns
 
 if TYPE_CHECKING:
     from dkronpy.history.contract import OutputLimit
     from dkronpy.history.tables import T, Tables, Work
     from dkronpy.model.execution import Execution, OutputChunk
 
+log = logging.getLogger(__name__)
+
+# ---- A pool of connections to a server.
+
+C = TypeVar("C")
+
+
+class Connections(Generic[C]):
+    """Lends at most `limit` connections at a time. `connect` makes one when none is idle; `drop` ends one."""
+
+    def __init__(self, connect: Callable[[], Awaitable[C]], drop: Callable[[C], None], limit: int) -> None:
+        self._connect = connect
+        self._drop = drop
+        self._free = asyncio.Semaphore(limit)
+        self._idle: list[C] = []
+
+    @asynccontextmanager
+    async def use(self) -> AsyncGenerator[C]:
+        """Lend a connection to the caller alone. If the block raises, end it and all idle ones: what broke one has
+        probably broken them too."""
+        async with self._free:
+            connection = self._idle.pop() if self._idle else await self._connect()
+            try:
+                yield connection
+            except BaseException:
+                self._drop(connection)
+                self.drop_idle()
+                raise
+            self._idle.append(connection)
+
+    def drop_idle(self) -> None:
+        """End the connections that are not in use."""
+        while self._idle:
+            self._drop(self._idle.pop())
+
+
+# ---- The files for TLS that the URL of a database names.
+
+
+class Names(NamedTuple):
+    """What the options of a URL are called. In MongoDB, the certificate's file also has its key."""
+
+    authority: str
+    certificate: str
+    key: str
+    password: str
+
+
+LIBPQ: Final = Names("sslrootcert", "sslcert", "sslkey", "sslpassword")
+
+
+def load_files(context: SSLContext, options: Mapping[str, str], names: Names = LIBPQ) -> None:
+    """Trust the CA in a file, and present the certificate in another, where `options` name them. Raises ValueError,
+    which names the files."""
+    used = [names.authority]
+    try:
+        if names.authority in options:
+            context.load_verify_locations(options[names.authority])
+        used = [names.certificate, names.key]
+        if names.certificate in options:
+            password = options.get(names.password, "")
+            context.load_cert_chain(options[names.certificate], options.get(names.key), password)
+    except OSError as error:  # includes ssl.SSLError
+        files = " and ".join(f"{name} {options[name]}" for name in used if name in options)
+        raise ValueError(f"can't use {files}: {error}; the agent's user must be able to read them, as PEM") from error
+
+
+def advised(message: str) -> str:
+    """Return the message of an error with what to do if the server's certificate is rejected."""
+    if "certificate verify failed" not in message.lower():
+        return message
+    return f"{message}; the history's URL must name the CA that signed the server's certificate, and its host name"
+
+
+# ---- A history in a database server: reads share a few connections, writes follow each other.
+
 M = TypeVar("M")
 
-log = logging.getLogger(__name__)
 
 CONNECTIONS: Final = 4
 CONNECT_TIMEOUT: Final = 5.0

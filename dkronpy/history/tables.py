@@ -7,9 +7,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, TypeVar
 
-from dkronpy.history.acts import Acts
-from dkronpy.history.contract import LOOKED_AT, DayCount, Query
-from dkronpy.history.cursor import Position
+from dkronpy.history.contract import LOOKED_AT, Acts, DayCount, Position, Query
 from dkronpy.history.rules import LOWEST
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.figures import JobFigures

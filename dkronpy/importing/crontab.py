@@ -13,15 +13,13 @@ from itertools import takewhile
 from typing import Final, NamedTuple
 
 from dkronpy.importing.changes import Kind
-from dkronpy.importing.commands import payload, program_name, shell_line
 from dkronpy.importing.crontab_times import REBOOT, cron_fires, read_times
 from dkronpy.importing.dump import Json
-from dkronpy.importing.mapped import Draft, Mapped
+from dkronpy.importing.mapped import Draft, Mapped, payload, program_name, shell_line
 from dkronpy.model.fields import MAX_TEXT
-from dkronpy.model.mailto import RECEIVERS, told
-from dkronpy.model.names import Names, spelled
+from dkronpy.model.names import RECEIVERS, Names, spelled, told
 from dkronpy.schedule import ScheduleError, local_zone
-from dkronpy.schedule.fields import MONTH, WEEKDAY
+from dkronpy.schedule.cron import MONTH, WEEKDAY
 from dkronpy.schedule.zones import zone
 
 PATH: Final = "/usr/bin:/bin:/usr/sbin:/sbin:/usr/local/bin:/usr/local/sbin"

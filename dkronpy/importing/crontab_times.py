@@ -11,14 +11,14 @@ from datetime import date
 from itertools import islice, product
 from typing import Final, NamedTuple
 
-from dkronpy.model.duration import SECOND
+from dkronpy.model.units import SECOND
 from dkronpy.schedule import ScheduleError
-from dkronpy.schedule.fields import DAY, HOUR, MINUTE, MONTH, WEEKDAY, Field, expand
+from dkronpy.schedule.cron import DAY_OF_MONTH, HOUR, MINUTE, MONTH, WEEKDAY, Field, expand
 from dkronpy.schedule.zones import DAY as SECONDS_A_DAY
 from dkronpy.schedule.zones import EPOCH_ORDINAL, Zone, zone
 
 REBOOT: Final = "@reboot"
-_FIELDS: Final = (MINUTE, HOUR, DAY, MONTH, WEEKDAY)
+_FIELDS: Final = (MINUTE, HOUR, DAY_OF_MONTH, MONTH, WEEKDAY)
 _NAMED: Final = {
     "@yearly": "0 0 1 1 *",
     "@annually": "0 0 1 1 *",
@@ -134,7 +134,7 @@ def _written(text: str, place: Field, meant: Values) -> str:
         pass  # cron accepts more than this server
     values = ",".join(map(str, sorted(meant.numbers)))
     # Keep the star: it decides whether a day must match both of its fields.
-    return f"*/{place.high},{values}" if meant.star and place in (DAY, WEEKDAY) else values
+    return f"*/{place.high},{values}" if meant.star and place in (DAY_OF_MONTH, WEEKDAY) else values
 
 
 def _fires(meant: tuple[Values, ...], where: Zone, after: int) -> Iterator[int]:

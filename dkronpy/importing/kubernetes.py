@@ -14,15 +14,21 @@ from typing import Any, Final
 
 from dkronpy.files.documents import Document, read_documents
 from dkronpy.importing.changes import Kind
-from dkronpy.importing.cron import NAMED, fires
+from dkronpy.importing.dkron_schedules import NAMED, fires, translated
 from dkronpy.importing.dump import Dialect
-from dkronpy.importing.kubernetes_fields import Object, boolean_at, note_left_out, object_at, text_at, whole_at
-from dkronpy.importing.kubernetes_pods import add_executor
+from dkronpy.importing.kubernetes_pods import (
+    Object,
+    add_executor,
+    boolean_at,
+    note_left_out,
+    object_at,
+    text_at,
+    whole_at,
+)
 from dkronpy.importing.mapped import ANY_AGE, Draft, Mapped, SourceFires, renamed
-from dkronpy.importing.schedules import translated
-from dkronpy.model.duration import SECOND, parse_duration
 from dkronpy.model.names import Names, is_made_from, name_for
 from dkronpy.model.scalars import text_of
+from dkronpy.model.units import SECOND, parse_duration
 from dkronpy.schedule.zone_names import advice, known_zone
 
 _POLICIES: Final = {"Allow": "allow", "Forbid": "queue_newest", "Replace": "cancel_other"}

@@ -1,20 +1,78 @@
-"""Turns the pod of a CronJob into what a job runs: a Job in the cluster, or a command on the node."""
+"""Reads the pods of CronJobs."""
 
 from __future__ import annotations
 
 import json
 import re
 from collections.abc import Mapping
-from typing import Final, cast
+from typing import Any, Final, cast
 
 from dkronpy.files.documents import with_texts
 from dkronpy.importing.changes import Kind
-from dkronpy.importing.commands import argument_list
 from dkronpy.importing.dump import Json
-from dkronpy.importing.kubernetes_fields import Object, note_left_out, object_at, objects_at, text_at, whole_at
-from dkronpy.importing.mapped import Draft
+from dkronpy.importing.mapped import Draft, argument_list
 from dkronpy.model.fields import check_env_name
 from dkronpy.model.scalars import text_of
+
+# ---- Reads the fields of Kubernetes' objects. The functions raise ValueError that names the field.
+
+Object = Mapping[str, Any]
+_DEFAULTS: Final = {"completions": 1, "parallelism": 1}
+"""Values with no effect."""
+_BOOLEANS: Final = {
+    **dict.fromkeys(("y", "yes", "true", "on"), True),
+    **dict.fromkeys(("n", "no", "false", "off"), False),
+}
+"""Booleans of YAML 1.1, which Kubernetes reads."""
+
+
+def object_at(source: Object, key: str, path: str = "") -> Object:
+    found = source.get(key)
+    if found is None:
+        return {}
+    if not isinstance(found, dict):
+        raise ValueError(f"{path}{key}: must be an object")
+    return found
+
+
+def objects_at(source: Object, key: str) -> list[Object]:
+    found: object = source.get(key) or []
+    if not isinstance(found, list) or not all(isinstance(item, dict) for item in cast("list[object]", found)):
+        raise ValueError(f"{key}: must be a list of objects")
+    return found
+
+
+def text_at(source: Object, key: str) -> str:
+    found = source.get(key)
+    if found is None:
+        return ""
+    if (written := text_of(found)) is None:
+        raise ValueError(f"{key}: must be a string")
+    return written
+
+
+def boolean_at(source: Object, key: str) -> bool:
+    found = text_at(source, key)
+    if found.lower() not in ("", *_BOOLEANS):
+        raise ValueError(f"{key}: {found[:80]!r} must be true or false")
+    return _BOOLEANS.get(found.lower(), False)
+
+
+def whole_at(source: Object, key: str) -> int | None:
+    found = text_at(source, key)
+    if found and not re.fullmatch(r"(?:0|[1-9][0-9]{0,17})(?:\.0+)?", found, re.ASCII):
+        raise ValueError(f"{key}: must be a whole number from 0")
+    return int(found.partition(".")[0]) if found else None
+
+
+def note_left_out(draft: Draft, section: Object, known: frozenset[str], path: str) -> None:
+    """Report the fields of an object that are not imported."""
+    for key, value in section.items():
+        if key not in known and value not in (None, [], {}) and _DEFAULTS.get(key) != value:
+            draft.note(Kind.LEFT_OUT, f"{path}{key} is not imported")
+
+
+# ---- Turns the pod of a CronJob into what a job runs: a Job in the cluster, or a command on the node.
 
 CLUSTER: Final = "kubernetes"
 """The runtime that keeps the whole pod: the executor of this name."""

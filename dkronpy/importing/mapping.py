@@ -1,4 +1,4 @@
-"""Turns Dkron's jobs and executions into what `/v1/restore` and `/v1/jobs/{job}/executions` accept."""
+"""Turns the jobs and executions of Dkron and dkronpy into what this server takes."""
 
 from __future__ import annotations
 
@@ -8,14 +8,45 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from dkronpy.importing.changes import Change, Kind
-from dkronpy.importing.cron import fires
-from dkronpy.importing.dkronpy import is_ours, taken_as_is
+from dkronpy.importing.dkron_schedules import fires, translated
 from dkronpy.importing.dump import Dialect, Dump, Json, dialect_of
 from dkronpy.importing.mapped import Mapped, SourceFires
-from dkronpy.importing.schedules import translated
+from dkronpy.model.document import written_fields
+from dkronpy.model.job import Job
 from dkronpy.model.names import name_for
 from dkronpy.model.processors import check
+from dkronpy.model.requests import ENDED, Counters, ExecutionSpec
 from dkronpy.model.times import parse_rfc3339
+
+# ---- Takes the jobs and executions of another dkronpy server as they are.
+
+_JOB: Final = (*(field.name for field in written_fields(Job)), *Counters.__struct_fields__)
+_EXECUTION: Final = ExecutionSpec.__struct_fields__
+
+
+def is_ours(job: Json) -> bool:
+    """Whether a dkronpy server has shown this job."""
+    return "catchup" in job
+
+
+def taken_as_is(job: Json, executions: Iterable[Json]) -> Mapped:
+    """Return a job with its executions that have ended."""
+    name = str(job.get("name"))
+    ended = [run for run in executions if run.get("job_name") == name and run.get("state") in ENDED]
+    return Mapped(
+        name,
+        _only(_JOB, job),
+        "dkronpy",
+        schedule=job.get("schedule") or "",
+        executions=tuple(_only(_EXECUTION, run) for run in ended),
+    )
+
+
+def _only(names: Iterable[str], record: Json) -> Json:
+    return {name: record[name] for name in names if record.get(name) is not None}
+
+
+# ---- Turns Dkron's jobs and executions into what `/v1/restore` and `/v1/jobs/{job}/executions` accept.
 
 _KEPT: Final = (
     *("displayname", "timezone", "owner", "owner_email", "disabled", "metadata", "retries", "concurrency", "executor"),

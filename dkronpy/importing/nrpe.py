@@ -12,10 +12,9 @@ from typing import Final, NamedTuple
 
 from dkronpy.files.text import FormatError, read_text
 from dkronpy.importing.changes import Kind
-from dkronpy.importing.commands import shell_line
-from dkronpy.importing.mapped import Draft, Mapped
-from dkronpy.model.duration import format_duration
+from dkronpy.importing.mapped import Draft, Mapped, shell_line
 from dkronpy.model.names import Names
+from dkronpy.model.units import format_duration
 from dkronpy.schedule.parser import interval_of
 
 _COMMAND: Final = re.compile(r"command\[([^\]]+)\]")

@@ -13,8 +13,8 @@ from itertools import groupby, islice, pairwise, product
 from typing import Final
 from zoneinfo import ZoneInfo
 
-from dkronpy.model.duration import SECOND
 from dkronpy.model.times import rfc3339
+from dkronpy.model.units import SECOND
 from dkronpy.schedule import local_zone
 
 FIRST_YEAR, LAST_YEAR = 1970, 2199

@@ -16,18 +16,16 @@ from dkronpy.client import Client, Job
 from dkronpy.executors.found import installed
 from dkronpy.importing.changes import Change, Kind
 from dkronpy.importing.dump import Json
-from dkronpy.importing.executors import with_executors
-from dkronpy.importing.fires import COUNT, Fire, FiresHere
 from dkronpy.importing.mapped import PLACE, Mapped
+from dkronpy.importing.outlook import COUNT, Fire, FiresHere, with_executors
 from dkronpy.model import job as model
-from dkronpy.model.duration import SECOND
+from dkronpy.model.dependency import LoopError, ancestors
 from dkronpy.model.executors import EXTERNAL
 from dkronpy.model.fields import SpecError
-from dkronpy.model.lineage import LoopError, ancestors
 from dkronpy.model.notification import OWNER
-from dkronpy.model.requests.counters import Counters, parse_counters
-from dkronpy.model.requests.execution import parse_execution
+from dkronpy.model.requests import Counters, parse_counters, parse_execution
 from dkronpy.model.times import rfc3339
+from dkronpy.model.units import SECOND
 from dkronpy.planning.counters import restored
 
 _COUNTERS: Final = frozenset(Counters.__struct_fields__)

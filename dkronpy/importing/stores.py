@@ -15,10 +15,10 @@ from urllib.parse import quote
 
 import msgspec
 
-from dkronpy.client.errors import NotFound, Refused
 from dkronpy.client.transport import Transport
+from dkronpy.client.values import NotFound, Refused
 from dkronpy.importing.dump import Dump, DumpError, from_pairs
-from dkronpy.store.options import StoreAccess
+from dkronpy.store.contract import StoreAccess
 
 TIMEOUT: Final = 30.0
 """Seconds to wait for an answer."""

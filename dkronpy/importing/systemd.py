@@ -14,13 +14,22 @@ from dkronpy.importing.changes import Kind
 from dkronpy.importing.mapped import ANY_AGE, Draft, Mapped, SourceFires
 from dkronpy.importing.oncalendar import Calendar, parse_calendar
 from dkronpy.importing.unit_commands import Specifiers
-from dkronpy.importing.unit_file import TIMES, Setting, Unit, UnitError
-from dkronpy.importing.unit_paths import SYSTEM, find, load, search_path
+from dkronpy.importing.unit_files import (
+    SYSTEM,
+    TIMES,
+    Setting,
+    Unit,
+    UnitError,
+    bare,
+    find,
+    load,
+    search_path,
+    time_span,
+)
 from dkronpy.importing.unit_service import add_service, report_left_out
-from dkronpy.importing.unit_values import bare, time_span
-from dkronpy.model.duration import SECOND, format_duration
 from dkronpy.model.names import Names
 from dkronpy.model.scalars import as_switch
+from dkronpy.model.units import SECOND, format_duration
 from dkronpy.schedule import local_zone
 
 _TIMER: Final = frozenset(

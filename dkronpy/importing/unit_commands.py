@@ -9,9 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from dkronpy.importing.unit_file import UnitError
-from dkronpy.importing.unit_paths import SYSTEM, owner_of
-from dkronpy.importing.unit_values import split_commands
+from dkronpy.importing.unit_files import SYSTEM, UnitError, owner_of, split_commands
 
 VARIABLE: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*", re.ASCII)
 """The name of a variable."""

@@ -1,6 +1,4 @@
-"""Turns systemd's services into configurations of the `shell` executor.
-
-Source: systemd.service(5) and systemd.exec(5)."""
+"""Reads systemd's services."""
 
 from __future__ import annotations
 
@@ -9,15 +7,55 @@ import shlex
 from pathlib import Path
 from typing import Any, Final
 
+from dkronpy.files.text import FormatError, read_text
 from dkronpy.importing.changes import Kind
-from dkronpy.importing.commands import argument_list, shell_line
-from dkronpy.importing.mapped import Draft
+from dkronpy.importing.mapped import Draft, argument_list, shell_line
 from dkronpy.importing.unit_commands import VARIABLE, Command, Specifiers, commands_of, splits_alike
-from dkronpy.importing.unit_environment import shell_line_for, variables
-from dkronpy.importing.unit_file import Unit, UnitError
-from dkronpy.importing.unit_paths import owner_of
-from dkronpy.importing.unit_values import bare, split_words, time_span
-from dkronpy.model.duration import format_duration
+from dkronpy.importing.unit_files import Unit, UnitError, bare, owner_of, split_words, time_span
+from dkronpy.model.units import format_duration
+
+# ---- Reads the files of systemd's `EnvironmentFile=` with a shell, if systemd and a shell read them alike.
+
+_LINE: Final = re.compile(
+    r"""[ \t]*(?:\#.*|([A-Za-z_][A-Za-z0-9_]*)=(?:([\w@%+=:,./-]*)|'([^']*)'|"([^"$`\\]*)")[ \t]*)?""", re.ASCII
+)
+"""A line that means the same to systemd and to a shell."""
+
+
+def shell_line_for(name: str) -> str:
+    """Return a shell's line that reads this file; empty if it is a pattern or not a whole path. As in systemd, a `-`
+    before the name makes the file optional."""
+    path = name.removeprefix("-")
+    if not path.startswith("/") or re.search(r"[*?\[]", path):
+        return ""
+    place = shlex.quote(path)
+    return f"[ ! -r {place} ] || . {place}" if name.startswith("-") else f". {place}"
+
+
+def variables(path: Path) -> dict[str, str]:
+    """Return the variables of a file; none if it can't be read on this machine.
+
+    Raises UnitError if a shell would read it differently than systemd."""
+    try:
+        text = read_text(path)
+    except OSError:
+        return {}
+    except FormatError as error:
+        raise UnitError(f"{path}: {error}") from error
+    found: dict[str, str] = {}
+    for number, line in enumerate(text.split("\n"), 1):
+        match = _LINE.fullmatch(line)
+        if match is None:
+            fix = "write NAME='value', which systemd and a shell read alike"
+            raise UnitError(f"{path}, line {number}: jobs read this file with a shell: {fix}")
+        if match[1]:
+            found[match[1]] = match[2] or match[3] or match[4] or ""
+    return found
+
+
+# ---- Turns systemd's services into configurations of the `shell` executor.
+#
+# Source: systemd.service(5) and systemd.exec(5).
 
 _KNOWN: Final = frozenset(
     {

@@ -7,7 +7,7 @@ from urllib.parse import unquote
 
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.mirror import Change, Mirror
-from dkronpy.leader.resources import Resources
+from dkronpy.leader.commit import Resources
 from dkronpy.model.execution import parse_execution_id
 from dkronpy.model.job import Edit
 from dkronpy.model.records import Cursor

@@ -17,18 +17,17 @@ from dkronpy.catalog.mirror import Held
 from dkronpy.election.claims import Deposed
 from dkronpy.history.contract import HistoryError, Query
 from dkronpy.leader.board_sync import unadopted_edits
-from dkronpy.leader.resources import Resources
-from dkronpy.model.duration import SECOND, whole_seconds
+from dkronpy.leader.commit import Resources
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.job import Edit
 from dkronpy.model.records import Cursor, Epoch
 from dkronpy.model.times import rfc3339
+from dkronpy.model.units import SECOND, whole_seconds
 from dkronpy.planning import clock_correction as correction
 from dkronpy.planning.fires import compiled, next_fire
 from dkronpy.planning.run import Run
 from dkronpy.schedule import ScheduleError
-from dkronpy.store.batches import batches
-from dkronpy.store.contract import Conflict, Delete, Guard, Operation, Put, StoreError
+from dkronpy.store.contract import Conflict, Delete, Guard, Operation, Put, StoreError, batches
 
 log = logging.getLogger(__name__)
 T = TypeVar("T")

@@ -1,14 +1,24 @@
-"""Commits steps one after the other, each guarded by the epoch and the cursor, and repeats a commit until its outcome
-is known."""
+"""What a leader works with, and its commits."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+import random
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import dataclass
 
+from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.mirror import Held
+from dkronpy.catalog.mirror import Held, Mirror
+from dkronpy.catalog.output_feed import OutputFeed
+from dkronpy.catalog.secrets import Unusable
+from dkronpy.config import Settings
 from dkronpy.election.claims import Deposed
+from dkronpy.history.contract import History
+from dkronpy.leader.notifier import FailureLog, Send
+from dkronpy.metrics import Metrics
+from dkronpy.model.credentials import no_secret
+from dkronpy.model.member import Member
 from dkronpy.model.records import Cursor, Epoch
 from dkronpy.planning.step import Step
 from dkronpy.store.contract import (
@@ -23,6 +33,53 @@ from dkronpy.store.contract import (
     TooLarge,
     Unavailable,
 )
+
+# ---- The store, the history and everything else that a leader needs.
+
+
+def without_secrets(name: str) -> str:
+    """Raise Unusable: nobody has set any secrets."""
+    raise Unusable(no_secret(name))
+
+
+async def no_other_clocks(fresh: bool) -> str | None:
+    """Return None: a server on its own has no clocks to compare with."""
+    del fresh
+    return None
+
+
+@dataclass(frozen=True)
+class Resources:
+    store: Store
+    keys: Keys
+    mirror: Mirror
+    jobs: Jobs
+    history: History
+    feed: OutputFeed
+    metrics: Metrics
+    failure_log: FailureLog
+    settings: Callable[[], Settings]
+    members: Callable[[], Sequence[Member]]
+    now: Callable[[], int]
+    """Returns the time in ns since 1970."""
+    rng: random.Random
+    lost_after: int
+    """How long (ns) a node may be out of contact before its executions count as lost."""
+    send: Send
+    """Sends a notification, or returns why it can't."""
+    notify_after: int
+    """How long (ns) to wait after a failure for others before people are told."""
+    holds_lease: Callable[[], bool]
+    """Returns whether this server renewed its lease so recently that nodes may start executions for it."""
+    secret: Callable[[str], str] = without_secrets
+    """Returns the value of a job's secret. Raises Unusable."""
+    compare_clock: Callable[[bool], Awaitable[str | None]] = no_other_clocks
+    """Compares this server's clock with those of the others, unless that happened recently; with `True`, in any case.
+    Returns why this server may not lead, or None if its clock is right."""
+
+
+# ---- Commits steps one after the other, each guarded by the epoch and the cursor, and repeats a commit until its
+# outcome is known.
 
 RETRY_FIRST, RETRY_MAX = 0.05, 2.0
 """Seconds between attempts while the store can't be written."""

@@ -18,8 +18,7 @@ import msgspec
 
 from dkronpy.history.contract import History, HistoryError
 from dkronpy.logs import FirstFailure
-from dkronpy.metrics.digest import fold
-from dkronpy.metrics.job_metrics import JobRow, Values, stored_quantiles
+from dkronpy.metrics.job_metrics import JobRow, Values, fold, stored_quantiles
 from dkronpy.model.figures import JobFigures
 from dkronpy.model.job import Job, JobState, last_of
 from dkronpy.planning.counters import Folded

@@ -12,14 +12,13 @@ from dkronpy.catalog.mirror import Change, Held
 from dkronpy.election.claims import Deposed
 from dkronpy.election.clocks import Jumps, apart
 from dkronpy.leader.board_sync import apply_change
-from dkronpy.leader.commit import Committer
-from dkronpy.leader.deletion import Deletion
-from dkronpy.leader.executors import ExecutorKeeper
+from dkronpy.leader.commit import Committer, Resources
+from dkronpy.leader.connections import ExecutorKeeper
 from dkronpy.leader.figures import FigureKeeper
 from dkronpy.leader.history_writer import HistoryWriter, Stored
 from dkronpy.leader.notifier import Notifier
-from dkronpy.leader.resources import Resources
 from dkronpy.leader.sessions import Session, Sessions
+from dkronpy.leader.upkeep import Deletion
 from dkronpy.metrics import LeaderView
 from dkronpy.model.records import Epoch
 from dkronpy.planning.board import Board

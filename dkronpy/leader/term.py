@@ -9,14 +9,13 @@ from dkronpy.election.clocks import Jumps, apart
 from dkronpy.garbage import collect_only_new
 from dkronpy.leader.board_sync import load_board
 from dkronpy.leader.clock_correction import ClockCorrection
+from dkronpy.leader.commit import Resources
 from dkronpy.leader.connections import keep_local_session, keep_session
 from dkronpy.leader.leader import Leader, mirror_reaches
-from dkronpy.leader.node_clocks import NodeClocks
-from dkronpy.leader.resources import Resources
-from dkronpy.leader.sessions import Sessions
+from dkronpy.leader.sessions import NodeClocks, Sessions
 from dkronpy.model.records import Epoch
 from dkronpy.node.node import Node
-from dkronpy.rpc.auth import Keys
+from dkronpy.rpc.channel import Keys
 from dkronpy.rpc.dialer import Dialer
 from dkronpy.tasks import needed
 

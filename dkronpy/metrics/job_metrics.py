@@ -1,22 +1,71 @@
-"""The metrics of jobs in Prometheus' text format, also under the names of dsari's exporter.
-
-This module writes the text itself: prometheus-client takes 12 µs per line, and 10,000 jobs have 300,000 lines. The
-lines of a job are reused until its figures change.
-"""
+"""The metrics of jobs."""
 
 from __future__ import annotations
 
 import logging
 import time
+import zlib
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, TypeAlias
 
+from fastdigest import TDigest
+
 from dkronpy import __version__
-from dkronpy.metrics.digest import QUANTILES, quantiles_among, quantiles_of
 from dkronpy.model.figures import Figures, JobFigures, RunMark
 
 log = logging.getLogger(__name__)
+
+# ---- Digests: about 4 kB that summarise the durations or latencies of all runs of a job, to estimate quantiles.
+#
+# They are t-digests (Dunning and Ertl, "Computing extremely accurate quantiles using t-digests", 2019) of the library
+# fastdigest.
+
+CENTROIDS = 400
+"""Enough to keep a quantile's rank within 1 % of the exact one, for any values in any order."""
+QUANTILES = (0.01, 0.1, 0.5, 0.9, 0.99)
+
+
+def fold(digest: bytes, values: Sequence[float]) -> bytes:
+    """Add values to a digest; b"" is an empty one. Raises ValueError for an invalid digest."""
+    held = _read(digest)
+    held.batch_update(values)
+    return zlib.compress(held.to_bytes(), 1)
+
+
+def quantiles_of(digest: bytes, wanted: Sequence[float]) -> tuple[float, ...]:
+    """Return the values at these quantiles; () for an empty digest. Raises ValueError for an invalid one."""
+    held = _read(digest)
+    return () if held.is_empty() else tuple(held.quantile_vec(wanted))
+
+
+def quantiles_among(values: Sequence[float], wanted: Sequence[float]) -> tuple[float, ...]:
+    """Return exact quantiles by linear interpolation; () if there are no values."""
+    ordered = sorted(values)
+    if not ordered:
+        return ()
+    found: list[float] = []
+    for quantile in wanted:
+        place = (len(ordered) - 1) * quantile
+        below = int(place)
+        above = min(below + 1, len(ordered) - 1)
+        found.append(ordered[below] + (ordered[above] - ordered[below]) * (place - below))
+    return tuple(found)
+
+
+def _read(digest: bytes) -> TDigest:
+    if not digest:
+        return TDigest(max_centroids=CENTROIDS)
+    try:
+        return TDigest.from_bytes(zlib.decompress(digest))
+    except (zlib.error, ValueError) as error:
+        raise ValueError(f"not a digest: {error}") from error
+
+
+# ---- The metrics of jobs in Prometheus' text format, also under the names of dsari's exporter.
+#
+# This module writes the text itself: prometheus-client takes 12 µs per line, and 10,000 jobs have 300,000 lines. The
+# lines of a job are reused until its figures change.
 
 _ESCAPES: Final = str.maketrans({"\\": r"\\", "\n": r"\n", '"': r"\""})
 

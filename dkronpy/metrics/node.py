@@ -9,10 +9,8 @@ from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 from prometheus_client.process_collector import ProcessCollector
 
 from dkronpy import __version__
-from dkronpy.metrics.check_results import CheckResults
-from dkronpy.metrics.digest import QUANTILES
-from dkronpy.metrics.gauges import LeaderGauges, LeaderView
-from dkronpy.metrics.job_metrics import JobText
+from dkronpy.metrics.gauges import CheckResults, LeaderGauges, LeaderView
+from dkronpy.metrics.job_metrics import QUANTILES, JobText
 from dkronpy.metrics.statsd import Statsd
 from dkronpy.model.execution import State
 from dkronpy.planning.step import Step

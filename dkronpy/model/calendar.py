@@ -8,8 +8,8 @@ import msgspec
 from pydantic import Field
 
 from dkronpy.model.document import READ_ONLY, Document
-from dkronpy.model.duration import SECOND
 from dkronpy.model.fields import Duration, List, Text, Time
+from dkronpy.model.units import SECOND
 
 MAX_BLACKOUTS: Final = 20
 MAX_DAYS: Final = 1000

@@ -16,7 +16,7 @@ from dkronpy.model.calendar import Blackouts
 from dkronpy.model.document import Document
 from dkronpy.model.fields import CHOICE, MAX_ENTRIES, GroupName, Key, List, Text, Texts, Value, Values
 from dkronpy.model.options import OptionReader
-from dkronpy.model.packaged import NOTIFIERS, Problems
+from dkronpy.model.processors import NOTIFIERS, Problems
 
 MAX_RULES: Final = 50
 MAX_RECEIVERS: Final = 50

@@ -8,8 +8,8 @@ from typing import Any, Final, cast
 import msgspec
 
 from dkronpy.model.channel import KINDS, Channel, Encryption, Mail, Webhook, origin
-from dkronpy.model.description import OptionType
-from dkronpy.model.packaged import NOTIFIERS
+from dkronpy.model.options import OptionType
+from dkronpy.model.processors import NOTIFIERS
 
 SECRETS: Final = ("mail.password", "webhook.url", "webhook.headers", "apprise")
 """The fields that are secret, apart from options of notifiers."""

@@ -1,23 +1,79 @@
-"""Records that users write as JSON. One declaration defines the stored record, its checks and its JSON.
-
-A field's type does the work. `wait_for_target: Duration = 0` stores nanoseconds, accepts text such as `10m`, rejects
-everything else with a message, and writes `10m` back. `.ci/shapes.py` generates the schemas of jobs in openapi.yaml,
-where the string below a field is its description, and the client's `Job`.
-"""
+"""Documents: records that users write, their errors, and how two of them differ."""
 
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping
 from enum import Enum
 from types import NoneType, UnionType
 from typing import Annotated, Any, Final, NamedTuple, Self, Union, cast, get_args, get_origin
 
 import msgspec
-from pydantic import GetCoreSchemaHandler
-from pydantic_core import CoreSchema, core_schema
+from pydantic import GetCoreSchemaHandler, ValidationError
+from pydantic_core import CoreSchema, ErrorDetails, core_schema
 
-from dkronpy.model.scalars import as_choice, as_list, as_number, as_switch, as_text, as_whole
+from dkronpy.model.scalars import as_choice, as_list, as_number, as_switch, as_text, as_whole, kind
+
+# ---- Turns pydantic's errors into messages for users.
+
+_LONGEST: Final = 64
+"""How many characters of an unknown key are shown."""
+
+
+def _bound(context: Mapping[str, Any], key: str) -> str:
+    return f"{context[key]:g}" if isinstance(context[key], float) else str(context[key])
+
+
+_MESSAGES: Final[dict[str, Callable[[Mapping[str, Any]], str]]] = {
+    "missing": lambda _: "is missing",
+    "string_type": lambda _: "must be a string",
+    "bool_type": lambda _: "must be true or false",
+    "int_type": lambda _: "must be a whole number",
+    "float_type": lambda _: "must be a number",
+    "finite_number": lambda _: "must be a finite number",
+    "tuple_type": lambda _: "must be a list",
+    "dict_type": lambda _: "must be an object, such as {name: value}",
+    "greater_than_equal": lambda context: f"must be at least {_bound(context, 'ge')}",
+    "less_than_equal": lambda context: f"must be at most {_bound(context, 'le')}",
+    "string_too_long": lambda context: f"is too long: at most {context['max_length']} characters",
+    "string_too_short": lambda _: "is empty",
+    "too_long": lambda context: f"has too many entries: at most {context['max_length']}",
+    "enum": lambda context: f"must be one of {context['expected']}",
+    "value_error": lambda context: str(context["error"]),
+}
+_SHOWS_VALUE: Final = frozenset({"bool_type", "int_type", "float_type"})
+"""Fields of these types hold no secrets."""
+_NULL_TEXT: Final = "must be a string, not null"
+_SHOWS_KIND: Final = frozenset({"string_type", "bool_type", "int_type", "float_type", "tuple_type", "dict_type"})
+
+
+def field_errors(error: ValidationError) -> list[tuple[str, str]]:
+    """Return pydantic's errors as (field, message), as `SpecError` holds them."""
+    return [(_field(found), _message(found)) for found in error.errors(include_url=False)]
+
+
+def _field(found: ErrorDetails) -> str:
+    parts = [str(part)[:_LONGEST] for part in found["loc"] if part != "[key]"]
+    return ".".join(parts)
+
+
+def _message(found: ErrorDetails) -> str:
+    words = _MESSAGES.get(found["type"])
+    text = words(found.get("ctx", {})) if words else found["msg"]
+    if found["loc"][-1:] == ("[key]",):
+        text = f"the key {text}"
+    if found["type"] in _SHOWS_KIND:
+        value = found["input"]
+        shown = as_text(value) if found["type"] in _SHOWS_VALUE else None
+        text += f", not {repr(shown[:40]) if isinstance(shown, str) else kind(value)}"
+    return f'{text}: write "" for an empty one, or remove it' if text == _NULL_TEXT else text
+
+
+# ---- Records that users write as JSON. One declaration defines the stored record, its checks and its JSON.
+#
+# A field's type does the work. `wait_for_target: Duration = 0` stores nanoseconds, accepts text such as `10m`, rejects
+# everything else with a message, and writes `10m` back. `.ci/shapes.py` generates the schemas of jobs in openapi.yaml,
+# where the string below a field is its description, and the client's `Job`.
 
 
 class Shown(NamedTuple):
@@ -149,3 +205,32 @@ def _writer(type: Any) -> _Write:
     if issubclass(type, Document):
         return type.document
     return (lambda value: value.value) if issubclass(type, Enum) else None
+
+
+# ---- Compares two versions of a document, for people who review a change.
+
+_MISSING: Final = object()
+
+
+def differences(old: Mapping[str, Any] | None, new: Mapping[str, Any], defaults: Mapping[str, Any]) -> list[Any]:
+    """Return the fields that differ between two documents as {field, old, new}. Nested fields have dotted names; a
+    missing value is null. Without an old document, return the fields that differ from the defaults."""
+    base = defaults if old is None else old
+    fields = [field for field, value in new.items() if value is not (was := base.get(field)) and value != was]
+    fields += [field for field in base if field not in new]
+    before = dict(_flat({field: base.get(field) for field in fields}))
+    after = dict(_flat({field: new.get(field) for field in fields}))
+    return [
+        {"field": field, "old": None if old is None else before.get(field), "new": after.get(field)}
+        for field in {**after, **before}
+        if before.get(field, _MISSING) != after.get(field, _MISSING)
+    ]
+
+
+def _flat(document: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
+    """Yield a document's fields, with dotted names for nested ones."""
+    for key, value in document.items():
+        if isinstance(value, dict):
+            yield from _flat(value, f"{prefix}{key}.")
+        elif value is not None:
+            yield f"{prefix}{key}", value

@@ -1,4 +1,4 @@
-"""Executions: one for each node and attempt of a run, or one for a fire that was skipped or missed."""
+"""Executions."""
 
 from __future__ import annotations
 
@@ -7,8 +7,37 @@ from enum import StrEnum
 import msgspec
 
 from dkronpy.model.checks import CheckStatus
-from dkronpy.model.parent_run import ParentRun
-from dkronpy.model.usage import Usage
+
+# ---- What the processes of an execution have used.
+
+
+class Usage(msgspec.Struct, frozen=True, gc=False, array_like=True):
+    """Processor time (ns), and the peak memory (bytes) of the largest process; None if that is unknown."""
+
+    cpu: int
+    max_memory: int | None = None
+
+    def joined(self, other: Usage | None) -> Usage:
+        """Return the usage of both."""
+        if other is None:
+            return self
+        return Usage(self.cpu + other.cpu, max(self.max_memory or 0, other.max_memory or 0) or None)
+
+
+# ---- The runs of parents that have started a run. In its own module, because the runner must not load the checks of a
+# job's dependencies.
+
+
+class ParentRun(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """A parent's run that has started a run, or that waits for those of the other parents. `at` (ns) is when it
+    ended."""
+
+    job: str
+    group: int
+    at: int = 0
+
+
+# ---- Executions: one for each node and attempt of a run, or one for a fire that was skipped or missed.
 
 
 class State(StrEnum):

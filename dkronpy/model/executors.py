@@ -11,11 +11,10 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.model.description import Description
-from dkronpy.model.duration import SECOND, parse_duration
 from dkronpy.model.http import HTTP, HttpConfig, parse_http
-from dkronpy.model.options import ConfigError, OptionReader, boolean
+from dkronpy.model.options import ConfigError, Description, OptionReader, boolean
 from dkronpy.model.shell import SHELL, ShellConfig, parse_shell
+from dkronpy.model.units import SECOND, parse_duration
 
 EXTERNAL: Final = "external"
 """In place of an executor: the job runs elsewhere, and its hosts report the runs."""

@@ -17,13 +17,11 @@ from pydantic import (
     WithJsonSchema,
 )
 
-from dkronpy.model.document import Document, Shown
-from dkronpy.model.duration import SECOND, format_duration, parse_duration, parse_with_unit
+from dkronpy.model.document import Document, Shown, field_errors
 from dkronpy.model.environment import as_env
-from dkronpy.model.field_errors import field_errors
 from dkronpy.model.scalars import as_text, kind
-from dkronpy.model.size import format_size, parse_size
 from dkronpy.model.times import parse_rfc3339, rfc3339
+from dkronpy.model.units import SECOND, format_duration, format_size, parse_duration, parse_size, parse_with_unit
 
 MAX_NAME: Final = 64
 MAX_TEXT: Final = 1000

@@ -14,7 +14,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from dkronpy.model.usage import Usage
+from dkronpy.model.execution import Usage
 
 _PAIR = struct.Struct("<ff")
 MAX_RECENT = 2000

@@ -8,9 +8,17 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from dkronpy.model.description import Description, Option, OptionType
-from dkronpy.model.duration import SECOND, parse_duration
-from dkronpy.model.options import ConfigError, OptionReader, boolean, http_url, text_without_nul
+from dkronpy.model.options import (
+    ConfigError,
+    Description,
+    Option,
+    OptionReader,
+    OptionType,
+    boolean,
+    http_url,
+    text_without_nul,
+)
+from dkronpy.model.units import SECOND, parse_duration
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -15,12 +15,11 @@ from typing import Annotated, Any, Final, cast
 import msgspec
 from pydantic import AfterValidator, BeforeValidator, Field, ValidationInfo, WithJsonSchema
 
-from dkronpy.model.backfill import BackfillProgress
 from dkronpy.model.calendar import Blackouts
 from dkronpy.model.checks import CheckStatus
 from dkronpy.model.dependency import Dependency, Parent
 from dkronpy.model.document import READ_ONLY, Document
-from dkronpy.model.duration import SECOND
+from dkronpy.model.execution import ParentRun
 from dkronpy.model.executors import EXTERNAL, check
 from dkronpy.model.fields import (
     CHOICE,
@@ -44,8 +43,9 @@ from dkronpy.model.figures import Figures, RunMark
 from dkronpy.model.notification import Notify, Outage
 from dkronpy.model.option_texts import options_as_text
 from dkronpy.model.parameter import Parameter, faults
-from dkronpy.model.parent_run import ParentRun
+from dkronpy.model.records import BackfillProgress
 from dkronpy.model.retention import Kept
+from dkronpy.model.units import SECOND
 
 MAX_RETRIES: Final = 100
 MAX_QUEUE: Final = 1000
@@ -342,7 +342,7 @@ class Adoption(msgspec.Struct, frozen=True, gc=False):
 class Early(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Fires that ran before they were due, because a clock was ahead. They do not run again.
 
-    They were found when the cursor of this `commit` was set back to the time `back` (ns). `dkronpy.planning.early`
+    They were found when the cursor of this `commit` was set back to the time `back` (ns). `dkronpy.planning.exclusions`
     packs and unpacks `fires`."""
 
     commit: int
@@ -401,7 +401,7 @@ class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     longest: int = 0
     """How long (ns) the longest successful run took."""
     durations: tuple[int, ...] = ()
-    """How long (ns) the newest successful runs took, oldest first. `dkronpy.planning.usual` adds and reads them."""
+    """How long (ns) the newest successful runs took, oldest first. `dkronpy.planning.counters` adds and reads them."""
     outputs: int = 0
     """How many successful runs in a row wrote output."""
     imported: tuple[int, str] = (0, "")

@@ -1,4 +1,4 @@
-"""Members of the cluster."""
+"""The members of the cluster, and the tags by which jobs choose them."""
 
 from __future__ import annotations
 
@@ -9,6 +9,8 @@ from typing import Final
 import msgspec
 
 from dkronpy.model.executors import BUILT_IN
+
+# ---- Members of the cluster.
 
 EXECUTORS: Final = "dkron_executors"
 """The tag with the names of the executors that a node can run, separated by commas. Those that every node has are not
@@ -83,3 +85,27 @@ class Peer(msgspec.Struct, frozen=True, gc=False):
     node: str
     address: str
     state: PeerState
+
+
+# ---- The tags by which jobs choose their nodes.
+
+
+def split_count(value: str) -> tuple[str, int | None]:
+    """Split a job tag into its value and the count after the last colon: `web:2` gives ("web", 2), `web` gives
+    ("web", None).
+
+    Raises ValueError if the text after the last colon is not a positive whole number."""
+    text, colon, digits = value.rpartition(":")
+    if not colon:
+        return value, None
+    if not (digits.isascii() and digits.isdigit() and int(digits[:9]) > 0 and len(digits) < 10):
+        raise ValueError(f"the count after the last colon must be a positive whole number, not {digits[:40]!r}")
+    return text, int(digits)
+
+
+def value_of(tag: str) -> str:
+    """Return the value without its count. An invalid count belongs to the value."""
+    try:
+        return split_count(tag)[0]
+    except ValueError:
+        return tag

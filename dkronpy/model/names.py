@@ -1,4 +1,4 @@
-"""Turns names from other systems into names of jobs."""
+"""Names and addresses from other systems."""
 
 from __future__ import annotations
 
@@ -6,8 +6,12 @@ import hashlib
 import re
 import unicodedata
 from collections.abc import Iterable
+from typing import Any, Final
 
 from dkronpy.model.fields import MAX_NAME, check_name
+from dkronpy.model.notification import OWNER
+
+# ---- Turns names from other systems into names of jobs.
 
 
 def name_for(original: str) -> str:
@@ -61,3 +65,19 @@ def is_made_from(name: str, first: str) -> bool:
 def _numbered(name: str, number: int) -> str:
     tail = f"-{number}" if number > 1 else ""
     return name[: MAX_NAME - len(tail)] + tail
+
+
+# ---- The variable MAILTO, with which crontabs and dsari's users name those who get a job's mail.
+
+RECEIVERS: Final = ("owner_email", "notify")
+"""The fields of a job that say who is told."""
+
+
+def told(mailto: str) -> dict[str, Any]:
+    """Return the fields of a job whose failures are mailed to the addresses in MAILTO. If it is empty, nobody is told.
+    If it only names users of a machine, there are no fields."""
+    receivers = re.split(r"[\s,]+", mailto.strip())
+    if receivers == [""]:
+        return {"notify": {"to": []}}
+    addresses = [receiver for receiver in receivers if "@" in receiver]
+    return {"owner_email": ", ".join(addresses), "notify": {"to": [OWNER]}} if addresses else {}

@@ -12,8 +12,8 @@ import msgspec
 from pydantic import Field
 
 from dkronpy.model.document import Document
-from dkronpy.model.duration import SECOND
 from dkronpy.model.fields import CHOICE, Duration, List, Name
+from dkronpy.model.units import SECOND
 
 OWNER: Final = "owner"
 """In place of a channel: mail to the job's `owner_email`."""

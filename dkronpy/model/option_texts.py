@@ -10,15 +10,12 @@ from typing import Any, Final, cast
 
 import msgspec
 
-from dkronpy.model.description import Description, OptionType
-from dkronpy.model.duration import format_duration, parse_duration
-from dkronpy.model.environment import environment_text
+from dkronpy.model.environment import as_placeholder, environment_text
 from dkronpy.model.executors import BUILT_IN, EXTERNAL, find, known
-from dkronpy.model.options import boolean
-from dkronpy.model.placeholder import as_placeholder
+from dkronpy.model.options import Description, OptionType, boolean
 from dkronpy.model.scalars import as_choice, as_switch, as_text, kind
 from dkronpy.model.shell import SHELL
-from dkronpy.model.size import format_size, parse_bytes
+from dkronpy.model.units import format_duration, format_size, parse_bytes, parse_duration
 
 _Readers = Mapping[str, Callable[[Any], Any]]
 _DURATION: Final = re.compile(r"(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[nuµμm]?s|[mhd]))+|0")

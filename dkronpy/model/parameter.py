@@ -11,8 +11,8 @@ from typing import Annotated, Any, Final
 from pydantic import BeforeValidator, Field, ValidationInfo, WithJsonSchema
 
 from dkronpy.model.document import Document
+from dkronpy.model.environment import as_placeholder
 from dkronpy.model.fields import CHOICE, MAX_ENTRIES, EnvName, List, SpecError, Text, check_env_value
-from dkronpy.model.placeholder import as_placeholder
 from dkronpy.model.scalars import as_switch, as_text, kind
 
 MAX_LENGTH: Final = 10_000

@@ -1,18 +1,48 @@
-"""Reads a job's `processors`: what the leader does with the output of each of its executions.
-
-Names and options are Dkron's, including those of its paid edition. Packages can add others."""
+"""Processors, and the notifiers and processors of packages."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
-from typing import Final
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final, TypeAlias
 
 import msgspec
 
-from dkronpy.model.duration import SECOND, parse_duration
-from dkronpy.model.options import OptionReader, boolean, http_url, text_without_nul
-from dkronpy.model.packaged import PROCESSORS
+from dkronpy.model.options import Description, OptionReader, boolean, http_url, text_without_nul
+from dkronpy.model.units import SECOND, parse_duration
+
+# ---- The notifiers and the processors of packages, as far as this process knows them.
+
+Problems: TypeAlias = Sequence[tuple[str, str]]
+"""Problems as (field path, message that names the fix)."""
+
+
+class Packaged:
+    """The plug-ins of one kind."""
+
+    def __init__(self) -> None:
+        self.known: Mapping[str, Description] = {}
+        self._checks: dict[str, Callable[[Mapping[str, str]], Problems]] = {}
+
+    def learn(self, description: Description, check: Callable[[Mapping[str, str]], Problems]) -> None:
+        """Make a plug-in known. `check` returns the problems in its options."""
+        self._checks[description.name] = check
+        self.known = {**self.known, description.name: description}  # others may be reading it
+
+    def read(self, name: str, config: Mapping[str, str], reader: OptionReader) -> Mapping[str, str]:
+        """Return the options of a plug-in that is known, with their defaults. The reader collects the problems."""
+        texts = {option.name: reader.read(option.name, str, option.default) for option in self.known[name].options}
+        reader.problems += self._checks[name](config)
+        return texts
+
+
+NOTIFIERS: Final = Packaged()
+PROCESSORS: Final = Packaged()
+
+
+# ---- Reads a job's `processors`: what the leader does with the output of each of its executions.
+#
+# Names and options are Dkron's, including those of its paid edition. Packages can add others.
 
 _INDEX: Final = re.compile(r"""[^\s,\\/*?"<>|#:A-Z+_-][^\s,\\/*?"<>|#:A-Z]*""")
 _ADDRESS: Final = re.compile(r"(/[^\0]+)|(udp|tcp)://([^/:@\s]+|\[[0-9a-fA-F:.]+\]):([0-9]{1,5})")

@@ -1,15 +1,17 @@
-"""Small records in the store: the leader's cursor, epoch and lease, pauses, triggers, settings and groups."""
+"""Small records in the store."""
 
 from __future__ import annotations
 
-from typing import Annotated
+from enum import StrEnum
+from typing import Annotated, Final
 
 import msgspec
 
 from dkronpy.model.document import READ_ONLY, Document
-from dkronpy.model.execution import Execution, Origin, Trigger
+from dkronpy.model.execution import Execution, Origin, ParentRun, Trigger
 from dkronpy.model.fields import Env
-from dkronpy.model.parent_run import ParentRun
+
+# ---- Small records in the store: the leader's cursor, epoch and lease, pauses, triggers, settings and groups.
 
 
 class Sweep(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -196,3 +198,90 @@ class RunRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         if not self.env and self.origin is None:
             return self.executions
         return tuple(msgspec.structs.replace(e, env=self.env, origin=self.origin) for e in self.executions)
+
+
+# ---- A server's report about its job directory.
+
+
+class SourceState(StrEnum):
+    """The result of the last check of the directory."""
+
+    PENDING = "pending"
+    """It has not been read yet, or the store can't be written at the moment. The server tries again."""
+    APPLIED = "applied"
+    """The cluster's jobs match the directory, except for `problems`."""
+    REFUSED = "refused"
+    """The directory is invalid; `problems` say why. The cluster keeps its earlier jobs."""
+    OUTDATED = "outdated"
+    """Another server has a newer version of the same directory, which is in force. Send HUP to this server to use its
+    version."""
+
+
+class SourceReport(msgspec.Struct, frozen=True):
+    """`at` (ns) is the time of the last check. `jobs` are the names of the jobs that the directory defines."""
+
+    directory: str
+    state: SourceState = SourceState.PENDING
+    at: int = 0
+    digest: str = ""
+    files: tuple[str, ...] = ()
+    jobs: tuple[str, ...] = ()
+    problems: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+
+# ---- Backfills: requests to run fires of the past, and their progress.
+
+MAX_FIRES: Final = 10_000
+"""The most fires in one backfill: they are stored in one record."""
+
+
+class BackfillPolicy(StrEnum):
+    """Which fires a backfill runs. Each policy includes the fires of the ones before it."""
+
+    MISSING = "missing"
+    """Fires that did not run: they were skipped or missed, or the job did not have them at the time."""
+    FAILED = "failed"
+    """Also fires whose run did not succeed."""
+    ALL = "all"
+    """All fires, even those whose run succeeded."""
+
+
+class Backfill(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """The newest backfill of a job, as requested. Only cancelling changes it.
+
+    `since` (ns) is when it was requested, and identifies it. If that is before the job was created, it belongs to a
+    deleted job of the same name. The requested range is (`start`, `end`]."""
+
+    since: int
+    by: str
+    start: int
+    end: int
+    policy: BackfillPolicy
+    parallel: int
+    fires: tuple[int, ...]
+    """The fires to run, oldest first."""
+    before: tuple[tuple[int, int], ...] = ()
+    """Ranges of fires (first, last) that earlier backfills of the job have run, oldest first."""
+    cancelled: int = 0
+    cancelled_by: str = ""
+
+    def ranges(self, started: int) -> tuple[tuple[int, int], ...]:
+        """Return `before` together with the fires that this backfill has `started`."""
+        found = [*self.before, (self.fires[0], self.fires[started - 1])] if started else list(self.before)
+        merged: list[tuple[int, int]] = []
+        for first, last in sorted(found):
+            if merged and first <= merged[-1][1]:
+                merged[-1] = (merged[-1][0], max(last, merged[-1][1]))
+            else:
+                merged.append((first, last))
+        return tuple(merged)
+
+
+class BackfillProgress(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """The progress of the backfill with this `since`. `started` counts the fires whose runs have been started. `ended`
+    (ns) is when the last run ended; 0 until then."""
+
+    since: int
+    started: int = 0
+    ended: int = 0

@@ -12,9 +12,8 @@ import msgspec
 from pydantic import Field, ValidatorFunctionWrapHandler, WithJsonSchema, WrapValidator
 
 from dkronpy.model.document import Document, Shown
-from dkronpy.model.duration import format_duration
 from dkronpy.model.fields import Duration, Size
-from dkronpy.model.size import format_size
+from dkronpy.model.units import format_duration, format_size
 
 NO_LIMIT: Final = 1 << 62
 """An age (ns) or a size (bytes) that nothing reaches. Its sum with a time still fits into 64 bits."""

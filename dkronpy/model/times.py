@@ -8,7 +8,7 @@ from collections.abc import Callable
 from datetime import UTC, date, datetime, timedelta, timezone
 from typing import Final
 
-from dkronpy.model.duration import SECOND
+from dkronpy.model.units import SECOND
 
 _LATEST: Final = 9_223_372_036 * SECOND
 """2262-04-11, the last whole second that fits into a signed 64-bit number of ns."""

@@ -11,11 +11,10 @@ from itertools import islice
 from typing import Any, Final, cast, get_args, get_origin
 
 from dkronpy.model import executors, processors
-from dkronpy.model.description import Description, option_types
 from dkronpy.model.document import Document, written_fields
 from dkronpy.model.fields import SpecError
 from dkronpy.model.job import Job
-from dkronpy.model.options import OptionReader
+from dkronpy.model.options import Description, OptionReader, option_types
 from dkronpy.model.scalars import as_choice
 
 MAX_FOUND: Final = 50

@@ -6,11 +6,10 @@ import logging
 
 from aiohttp import web
 
-from dkronpy.model.session import Attach, Stale, ToNode
+from dkronpy.model.order import Attach, Stale, ToNode
 from dkronpy.node.node import Node, StaleEpoch
-from dkronpy.rpc import server
-from dkronpy.rpc.auth import Keys
-from dkronpy.rpc.channel import MAX_FRAME, Channel, ChannelError, answer, converse
+from dkronpy.rpc import tls
+from dkronpy.rpc.channel import MAX_FRAME, Channel, ChannelError, Keys, answer, converse
 
 log = logging.getLogger(__name__)
 
@@ -22,7 +21,7 @@ HEARTBEAT = 4.0
 """Seconds between pings. The session ends when a ping isn't answered within half of that."""
 
 
-def handler(node: Node, keys: Keys) -> server.Handler:
+def handler(node: Node, keys: Keys) -> tls.Handler:
     """Return the handler for `PATH`."""
 
     async def serve(socket: web.WebSocketResponse) -> None:
@@ -32,7 +31,7 @@ def handler(node: Node, keys: Keys) -> server.Handler:
         except (ChannelError, OSError) as error:
             log.info("the session with a leader ended: %s", error)
 
-    return server.websocket_handler(serve, max_msg_size=MAX_FRAME, heartbeat=HEARTBEAT)
+    return tls.websocket_handler(serve, max_msg_size=MAX_FRAME, heartbeat=HEARTBEAT)
 
 
 async def _serve(node: Node, channel: Channel[ToNode]) -> None:

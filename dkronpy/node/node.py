@@ -19,34 +19,36 @@ from pathlib import Path
 
 import msgspec
 
-from dkronpy.model.description import Description
 from dkronpy.model.execution import State
 from dkronpy.model.executors import parse
 from dkronpy.model.http import HttpConfig
-from dkronpy.model.options import ConfigError
-from dkronpy.model.order import Ended, ExecutionStatus, Grown, Key, Order, Started
-from dkronpy.model.session import (
+from dkronpy.model.options import ConfigError, Description
+from dkronpy.model.order import (
     START_LEASE,
     Attach,
+    Ended,
+    ExecutionStatus,
+    Grown,
     Inventory,
+    Key,
     Kill,
     LeaseGrant,
     LeaseRequest,
+    Order,
     Orders,
     OutputPart,
     OutputStored,
     Rejected,
     ResultsStored,
+    Started,
     ToLeader,
     ToNode,
 )
 from dkronpy.node.execution_report import ExecutionReport, without_tail
 from dkronpy.node.limits import Limits, refusal
 from dkronpy.node.runner_client import RunnerClient
-from dkronpy.runner.connection import RunnerError
-from dkronpy.runner.durable import replace_file
-from dkronpy.runner.protocol import KNOWN
-from dkronpy.runner.spool import note_line
+from dkronpy.runner.protocol import KNOWN, RunnerError
+from dkronpy.runner.spool import note_line, replace_file
 from dkronpy.tasks import needed
 
 log = logging.getLogger(__name__)

@@ -12,8 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from dkronpy.model.order import Ended, ExecutionStatus, Grown, Key, Order, Started
-from dkronpy.runner.connection import Connection, RunnerError
-from dkronpy.runner.protocol import TOLD_TO_END
+from dkronpy.runner.protocol import TOLD_TO_END, Connection, RunnerError
 from dkronpy.runner.shell import inherited
 from dkronpy.runner.slots import Slot
 from dkronpy.runner.spool import output_directory, read_output, spool_name

@@ -1,15 +1,39 @@
-"""Sends HTTP requests: web hooks, reports and processors."""
+"""The error of deliveries, and delivery by HTTP."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import AsyncIterable, Mapping, Sequence
+from collections.abc import AsyncIterable, Iterable, Mapping, Sequence
 from typing import Final
 
 import aiohttp
 
 from dkronpy import __version__
-from dkronpy.notify.errors import NotSent, quoted
+from dkronpy.notify.message import one_line
+
+# ---- The error of everything that sends messages.
+
+_PIECE: Final = 6
+"""An answer with this many characters in common with a secret may be quoting it."""
+
+
+class NotSent(Exception):
+    """Why a message could not be sent, and what to do about it. Never contains a secret."""
+
+
+def quoted(answer: str, secrets: Iterable[str], limit: int = 200) -> str:
+    """Return `: ANSWER` to add what a service answered to an error, or an empty text if the answer may repeat a part of
+    a secret."""
+    text = one_line(answer, limit)
+    folded = answer.lower()
+    for secret in secrets:
+        pieces = {secret[start : start + _PIECE].lower() for start in range(max(len(secret) - _PIECE, 0) + 1)} - {""}
+        if any(piece in folded for piece in pieces):
+            return ""
+    return f": {text}" if text else ""
+
+
+# ---- Sends HTTP requests: web hooks, reports and processors.
 
 CONNECT, READ = 10.0, 30.0
 """Seconds to wait for a connection, and for the next part of an answer."""

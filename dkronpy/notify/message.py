@@ -1,14 +1,116 @@
-"""A message, independent of the channel, and its text."""
+"""A message, as text and as HTML."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import functools
+import re
+import unicodedata
+from collections.abc import Callable, Iterator
 from enum import Enum, auto
+from html import escape
 from typing import Final
 
 import msgspec
 
-from dkronpy.notify.plain import one_line, plain
+from dkronpy.model.job import Job
+from dkronpy.model.units import SECOND, show_span
+from dkronpy.schedule import ScheduleError, local_zone
+from dkronpy.schedule.zones import Zone, zone
+
+# ---- Text from users and programs, made harmless: no control characters, no terminal sequences, a sensible length.
+
+MAX_LINES: Final = 20
+MAX_LINE: Final = 300
+"""The most characters of a line of output."""
+_SEQUENCE: Final = re.compile(
+    r"\x1b\[[0-?]*[ -/]*[@-~]"  # colours, cursor
+    r"|\x1b[\]PX^_].*?(?:\x1b\\|\x07|$)"  # titles, links, device control
+    r"|\x1b[ -/]*[0-~]",
+    re.MULTILINE,
+)
+_JOINERS: Final = "\u200c\u200d"
+"""Some scripts and emoji need these."""
+
+
+def plain(text: str) -> str:
+    """Return the text without terminal sequences, and without characters that are invisible or reorder others. Line
+    breaks and tabs stay. Of a line that was written over itself, as progress bars are, the last version stays."""
+    return "\n".join(map(_line, _SEQUENCE.sub("", text).split("\n")))
+
+
+def _line(line: str) -> str:
+    if line.isprintable():
+        return line
+    versions = ("".join(map(_character, version)) for version in reversed(line.split("\r")))
+    return next((version for version in versions if version and not version.isspace()), "")
+
+
+def _character(char: str) -> str:
+    if char == "\t" or char in _JOINERS or char.isprintable():
+        return char
+    return " " if unicodedata.category(char).startswith("Z") else "\ufffd" if "\ud800" <= char <= "\udfff" else ""
+
+
+def one_line(text: str, limit: int = MAX_LINE) -> str:
+    """Return the text as one line of at most `limit` characters."""
+    line = " ".join(plain(text.replace("\r", " ")).split())
+    return line if len(line) <= limit else line[: limit - 1].rstrip() + "…"
+
+
+def last_lines(output: bytes) -> str:
+    """Return the last lines of a program's output that are not blank, each cut to a sensible length."""
+    lines = [line.rstrip() for line in plain(output.decode("utf-8", "replace")).split("\n")]
+    shown = [line if len(line) <= MAX_LINE else line[: MAX_LINE - 1] + "…" for line in lines if line]
+    return "\n".join(shown[-MAX_LINES:])
+
+
+# ---- Times for people, in a job's time zone.
+
+_DAYS = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
+_MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
+
+Clock = Callable[[int], str]
+"""Shows a time (ns)."""
+
+
+def clock(job: Job | None, now: int) -> Clock:
+    """Return a clock in the job's time zone."""
+    return clock_in("" if job is None else job.timezone, now)
+
+
+def clock_in(timezone: str, now: int) -> Clock:
+    """Return a clock in a time zone; "" is the server's. It shows seconds and the year only where they matter:
+    `Sun 20 Dec, 02:30 CET`."""
+    here = _zone(timezone or local_zone())
+    this_year = here.at(now).year
+
+    def show(ns: int) -> str:
+        time = here.at(ns)
+        seconds = f":{time.second:02}" if time.second else ""
+        year = f" {time.year}" if time.year != this_year else ""
+        label = time.tzname() or "UTC"
+        label = label if label.isalpha() else f"UTC{label}"  # some zones have no name but an offset
+        day = f"{_DAYS[time.weekday()]} {time.day} {_MONTHS[time.month - 1]}{year}"
+        return f"{day}, {time.hour:02}:{time.minute:02}{seconds} {label}"
+
+    return show
+
+
+def span(ns: int) -> str:
+    """Show a duration (ns)."""
+    return show_span(max(ns, 0) / SECOND)
+
+
+@functools.cache
+def _zone(name: str) -> Zone:
+    """Return the zone, or UTC if only another version knows it."""
+    try:
+        return zone(name)
+    except ScheduleError:
+        return zone("UTC")
+
+
+# ---- A message, independent of the channel, and its text.
 
 MAX_SUBJECT: Final = 120
 MAX_TEXT: Final = 1000
@@ -83,3 +185,69 @@ def _blocks(section: Section) -> Iterator[str]:
         yield "\n".join([OUTPUT, *(f"  | {line}" for line in plain(section.output).split("\n"))])
     yield one_line(section.advice, MAX_TEXT)
     yield "\n".join(f"{link.text}: {link.url}" for link in section.links)
+
+
+# ---- A message as HTML, for mail. Styles are inline, because many mail programs ignore others.
+
+_COLOURS: Final = {Tone.BAD: "#c62828", Tone.GOOD: "#2e7d32"}
+_FONT: Final = "font:15px/1.5 system-ui,-apple-system,'Segoe UI',Roboto,Helvetica,Arial,sans-serif"
+
+
+def as_html(message: Message) -> str:
+    """Return a page without scripts, pictures or anything that has to be loaded."""
+    colour = _COLOURS[message.tone]
+    body = "".join(part for section in message.sections for part in _section(section))
+    notes = "".join(
+        f'<p style="margin:8px 0;opacity:.75;font-size:13px">{_escaped(note)}</p>' for note in message.notes
+    )
+    return (
+        '<!doctype html><html lang="en"><head><meta charset="utf-8">'
+        '<meta name="viewport" content="width=device-width"><meta name="color-scheme" content="light dark">'
+        f'<title>{_escaped(message.subject)}</title></head><body style="margin:0;padding:16px;{_FONT}">'
+        f'<div style="max-width:680px;border-top:4px solid {colour};padding-top:8px">'
+        f'<h1 style="margin:8px 0 16px;font-size:20px;line-height:1.3">{_escaped(message.subject)}</h1>'
+        f"{body}{notes}</div></body></html>\n"
+    )
+
+
+def _section(section: Section) -> Iterator[str]:
+    if section.title:
+        yield f'<h2 style="margin:24px 0 8px;font-size:16px">{_escaped(section.title)}</h2>'
+    if section.text:
+        yield _paragraph(section.text)
+    if section.facts:
+        rows = "".join(
+            f'<tr><th scope="row" style="padding:2px 16px 2px 0;text-align:left;vertical-align:top;font-weight:normal;'
+            f'white-space:nowrap;opacity:.75">{_escaped(label)}</th>'
+            f'<td style="padding:2px 0">{_escaped(value)}</td></tr>'
+            for label, value in section.facts
+        )
+        yield f'<table style="margin:8px 0;border-collapse:collapse;font-size:15px">{rows}</table>'
+    if section.items:
+        yield _paragraph(section.caption) if section.caption else ""
+        items = "".join(f"<li>{_escaped(item)}</li>" for item in section.items)
+        yield f'<ul style="margin:8px 0;padding-left:20px">{items}</ul>'
+    if section.output:
+        yield _paragraph(OUTPUT)
+        yield (
+            '<pre style="margin:8px 0;padding:12px;border-radius:4px;background:#222;color:#eee;overflow-x:auto;'
+            'white-space:pre-wrap;overflow-wrap:anywhere;font:13px/1.4 ui-monospace,Menlo,Consolas,monospace">'
+            f"{escape(plain(section.output))}</pre>"
+        )
+    if section.advice:
+        yield _paragraph(section.advice)
+    if section.links:
+        links = "".join(
+            f'<a href="{escape(link.url)}" style="display:inline-block;margin:0 8px 8px 0;padding:6px 14px;'
+            f'border:1px solid #888;border-radius:4px;color:inherit;text-decoration:none">{_escaped(link.text)}</a>'
+            for link in section.links
+        )
+        yield f'<p style="margin:16px 0 8px">{links}</p>'
+
+
+def _paragraph(text: str) -> str:
+    return f'<p style="margin:12px 0 8px">{escape(one_line(text, MAX_TEXT))}</p>'
+
+
+def _escaped(text: str) -> str:
+    return escape(one_line(text))

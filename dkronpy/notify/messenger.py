@@ -8,16 +8,16 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
 from dkronpy.catalog.mirror import Mirror
-from dkronpy.catalog.sealed_records import Unusable
+from dkronpy.catalog.secrets import Unusable
 from dkronpy.config import Settings
 from dkronpy.history.contract import History
 from dkronpy.model.channel import Channel, Mail
 from dkronpy.model.job import Edit
 from dkronpy.model.notification import OWNER, Notification
 from dkronpy.notify import mail, package, services, webhook
-from dkronpy.notify.errors import NotSent
-from dkronpy.notify.gathering import Gatherer
-from dkronpy.notify.payload import payload
+from dkronpy.notify.facts import Gatherer
+from dkronpy.notify.http import NotSent
+from dkronpy.notify.webhook import payload
 from dkronpy.notify.writing import write
 
 log = logging.getLogger(__name__)

@@ -7,10 +7,10 @@ from typing import Any, Final
 
 from dkronpy.model.channel import Channel, notifier_fault
 from dkronpy.model.channel_secrets import split_secrets
-from dkronpy.notify.errors import NotSent, quoted
+from dkronpy.notify.http import NotSent, quoted
 from dkronpy.plugins import Failed
+from dkronpy.plugins.contract import Task
 from dkronpy.plugins.process import work
-from dkronpy.plugins.task import Task
 
 TIMEOUT: Final = 50.0
 """Seconds until the message must have been delivered."""

@@ -7,9 +7,9 @@ import logging
 from concurrent.futures import ThreadPoolExecutor
 from typing import Final
 
-from dkronpy.notify.errors import NotSent, quoted
+from dkronpy.notify.http import NotSent, quoted
 from dkronpy.notify.message import Message, Tone, as_text
-from dkronpy.notify.template import harmless
+from dkronpy.notify.webhook import harmless
 
 _LOG: Final = logging.getLogger("apprise")
 _LOG.addHandler(logging.NullHandler())

@@ -1,17 +1,127 @@
-"""Writes the message of a notification from its facts."""
+"""Writes the message of a notification."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
-from dkronpy.model.duration import SECOND
 from dkronpy.model.notification import Problem
+from dkronpy.model.units import SECOND
 from dkronpy.notify.facts import Facts, JobFacts
-from dkronpy.notify.message import Link, Message, Section, Tone
-from dkronpy.notify.one_job import details, headline, job_url
-from dkronpy.notify.several_jobs import sections, short, summary
-from dkronpy.notify.times import clock, span
+from dkronpy.notify.message import Link, Message, Section, Tone, clock, span
+from dkronpy.notify.one_job import RECOVERED, describe, details, headline, job_url
+from dkronpy.planning.missing_nodes import listed
+
+# ---- Writes about several jobs and faults: a summary, a list for each reason, and details of the first few.
+
+MAX_LISTED: Final = 50
+"""How many jobs a list has."""
+_NAMED: Final = 3
+"""How many jobs the summary names."""
+_TITLES: Final = {
+    Problem.FAILED: "Failed",
+    Problem.MISSED: "Did not run",
+    Problem.LATE: "Late",
+    Problem.LONG: "Running too long",
+    Problem.UNUSUAL: "Succeeded, but unusual",
+}
+
+
+class Subjects:
+    """The subjects of a notification, by what they have in common."""
+
+    def __init__(self, facts: Facts) -> None:
+        jobs = [job for job in facts.jobs if job.subject.outage.problem is not Problem.FAULT]
+        self.faults = [job for job in facts.jobs if job.subject.outage.problem is Problem.FAULT]
+        self.well = [job for job in jobs if job.subject.outage.ended]
+        self.failing = [job for job in jobs if not job.subject.outage.ended and not job.subject.outage.node]
+        self.by_node: dict[str, list[JobFacts]] = {}
+        for job in jobs:
+            if job.subject.outage.node and not job.subject.outage.ended:
+                self.by_node.setdefault(job.subject.outage.node, []).append(job)
+
+
+def summary(facts: Facts) -> str:
+    """Return the subject of the message."""
+    found, more = Subjects(facts), facts.notification.more
+    parts: list[str] = []
+    if found.by_node:
+        number = sum(map(len, found.by_node.values())) + more
+        parts.append(f"{listed([*found.by_node], 'is', 'are')} away: {_count(number)} affected")
+        more = 0
+    else:
+        parts += [short(fault) for fault in found.faults[:1]]
+    if found.failing:
+        missed = all(job.subject.outage.problem is Problem.MISSED for job in found.failing)
+        verb = "still fail" if facts.notification.reminder else "did not run" if missed else "failed"
+        parts.append(f"{_count(len(found.failing) + more)} {verb}: {_names(found.failing, more)}")
+        more = 0
+    if found.well:
+        number = len(found.well) + more
+        parts.append(f"{_count(number)} {'works' if number == 1 else 'work'} again: {_names(found.well, more)}")
+    return "; ".join(parts)
+
+
+def sections(facts: Facts) -> Iterator[Section]:
+    """Return the lists, the reason that concerns most people first."""
+    found, more = Subjects(facts), facts.notification.more
+    for fault in found.faults:
+        yield Section("Resolved" if fault.subject.outage.ended else "", text=fault.subject.outage.detail)
+    for node, jobs in found.by_node.items():
+        yield _list(f"{node} is away", [_missed(facts, job) for job in jobs], f"Start {node} again.")
+    for problem, title in _TITLES.items():
+        jobs = [job for job in found.failing if job.subject.outage.problem is problem]
+        if jobs:
+            yield _list(title, [_line(facts, job) for job in jobs])
+    if found.well:
+        yield _list("Work again", [_recovered(facts, job) for job in found.well], RECOVERED)
+    if more:
+        yield Section(text=f"{more} more {'job is' if more == 1 else 'jobs are'} affected.")
+    # Jobs that failed in the same way need no details of their own.
+    different = {(describe(job, facts.now).reason, job.output): job for job in reversed(found.failing) if job.detailed}
+    yield from (details(facts, job, headline(facts, job)) for job in reversed(different.values()))
+    if facts.public_url:
+        yield Section(links=(Link("Dashboard", job_url(facts, None)),))
+
+
+def _list(title: str, lines: Sequence[str], advice: str = "") -> Section:
+    more = len(lines) - MAX_LISTED
+    return Section(title, items=(*lines[:MAX_LISTED], *([f"and {more} more"] if more > 0 else ())), advice=advice)
+
+
+def _missed(facts: Facts, job: JobFacts) -> str:
+    return f"{job.subject.name} {describe(job, facts.now).verb} ({clock(job.job, facts.now)(job.subject.outage.since)})"
+
+
+def _line(facts: Facts, job: JobFacts) -> str:
+    words = describe(job, facts.now)
+    return f"{job.subject.name}{words.where}{words.because}"
+
+
+def _recovered(facts: Facts, job: JobFacts) -> str:
+    outage, words = job.subject.outage, describe(job, facts.now)
+    found = f"{job.subject.name}, after {span(outage.ended - outage.since)}"
+    if facts.is_known(job):
+        return found
+    return f"{found} ({words.verb}{words.where}{words.because})"
+
+
+def short(fault: JobFacts) -> str:
+    """Return the first sentence about a fault of the cluster."""
+    text = fault.subject.outage.detail.partition(". ")[0].rstrip(".") or fault.subject.name
+    return f"Resolved: {text}" if fault.subject.outage.ended else text
+
+
+def _count(number: int) -> str:
+    return f"{number} job{'' if number == 1 else 's'}"
+
+
+def _names(jobs: Sequence[JobFacts], more: int) -> str:
+    names = ", ".join(job.subject.name for job in jobs[:_NAMED])
+    return f"{names} …" if len(jobs) + more > _NAMED else names
+
+
+# ---- Writes the message of a notification from its facts.
 
 DELAYED: Final = 300 * SECOND
 """A message that is sent this much later than it was made says so."""

@@ -7,14 +7,14 @@ from itertools import islice
 
 import msgspec
 
-from dkronpy.model.duration import SECOND
 from dkronpy.model.figures import Figures
 from dkronpy.model.job import Adoption, Edit, Job, JobState
+from dkronpy.model.units import SECOND
 from dkronpy.planning.backlog import decide, takes_long
 from dkronpy.planning.board import Board
 from dkronpy.planning.counters import restored
 from dkronpy.planning.definitions import Backlog
-from dkronpy.planning.early import early_fires
+from dkronpy.planning.exclusions import early_fires
 from dkronpy.planning.starting import start
 from dkronpy.planning.step import Step
 

@@ -14,10 +14,9 @@ import msgspec
 from dkronpy.model.execution import Reason
 from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.records import Cursor, Pause
-from dkronpy.planning.decision import Decision
-from dkronpy.planning.early import among
-from dkronpy.planning.exclusions import Exclusions
+from dkronpy.planning.exclusions import Exclusions, among
 from dkronpy.planning.fires import ON_TIME, count_fires, next_fire, readable_schedule
+from dkronpy.planning.step import Decision
 from dkronpy.schedule import Schedule, env_at
 
 SINGLE = 1000

@@ -13,26 +13,23 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 
-from dkronpy.model.backfill import Backfill
 from dkronpy.model.calendar import CalendarRecord
 from dkronpy.model.channel import Channel
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Execution, State
+from dkronpy.model.external_runs import HostReport
 from dkronpy.model.figures import MAX_RECENT
-from dkronpy.model.host_report import HostReport
 from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.member import Member
 from dkronpy.model.notification import Alarm, Notification
-from dkronpy.model.order import Key, Started
-from dkronpy.model.records import Cursor, ImportedRuns, Pause, TriggerRecord
-from dkronpy.model.session import Inventory
+from dkronpy.model.order import Inventory, Key, Started
+from dkronpy.model.records import Backfill, Cursor, ImportedRuns, Pause, TriggerRecord
+from dkronpy.model.units import SECOND
 from dkronpy.planning.counters import Folded
 from dkronpy.planning.definitions import Definitions
 from dkronpy.planning.exclusions import Exclusions
-from dkronpy.planning.inbox import Inbox
 from dkronpy.planning.outbox import Outbox
-from dkronpy.planning.run import Run
-from dkronpy.planning.run_queue import RunQueue
+from dkronpy.planning.run import Run, RunQueue
+from dkronpy.planning.step import Inbox
 from dkronpy.planning.targeting import Candidates
 
 STARTED_DELAY = 100_000_000

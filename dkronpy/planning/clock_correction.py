@@ -12,14 +12,14 @@ from dataclasses import dataclass, field
 import msgspec
 
 from dkronpy.model.calendar import CalendarRecord
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.figures import RunMark
 from dkronpy.model.job import Early, Edit, Job, JobState
 from dkronpy.model.order import Key
 from dkronpy.model.records import Cursor, Pause, Sweep
+from dkronpy.model.units import SECOND
 from dkronpy.planning.backlog import cut
-from dkronpy.planning.early import early_fires, pack
+from dkronpy.planning.exclusions import early_fires, pack
 from dkronpy.planning.fires import compiled, count_fires, next_fire
 from dkronpy.planning.run import Run
 from dkronpy.schedule import ScheduleError

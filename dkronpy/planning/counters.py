@@ -1,8 +1,8 @@
-"""A job's counters and figures, which its state in the store holds."""
+"""A job's counters, figures and usual duration."""
 
 from __future__ import annotations
 
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 import msgspec
 
@@ -10,7 +10,34 @@ from dkronpy.model.checks import CheckStatus
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.figures import Figures, RunMark
 from dkronpy.model.job import JobState, JobStatus
-from dkronpy.planning.usual import with_duration
+
+# ---- How long a job's successful runs usually take.
+
+KNOWN: Final = 5
+"""How many runs it takes to know what is usual for a job."""
+
+
+def usual_duration(state: JobState) -> int | None:
+    """Return how long (ns) a successful run of the job usually takes: the median of the newest ones. None while too few
+    are known."""
+    known = _durations(state)
+    return sorted(known)[KNOWN // 2] if len(known) == KNOWN else None
+
+
+def with_duration(state: JobState, duration: int) -> tuple[int, ...]:
+    """Return the newest durations after another successful run."""
+    return (*_durations(state), duration)[-KNOWN:]
+
+
+def _durations(state: JobState) -> tuple[int, ...]:
+    """Return the newest durations. Release 0.1 kept only the average of all runs, which stands in for them."""
+    figures = state.figures
+    if state.durations or min(state.success_count, figures.observed) < KNOWN:
+        return state.durations
+    return (figures.run_time // figures.observed,) * KNOWN
+
+
+# ---- A job's counters and figures, which its state in the store holds.
 
 Folded: TypeAlias = tuple[int, int]
 """How many of a job's observations the digests in the history hold, as (origin of the figures, number)."""

@@ -12,7 +12,7 @@ from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.records import Cursor, Sweep
 from dkronpy.planning.backlog import Settled, Span, cut, definitions, owed_ranges
 from dkronpy.planning.clock_correction import TOLERANCE
-from dkronpy.planning.early import early_fires
+from dkronpy.planning.exclusions import early_fires
 from dkronpy.planning.fires import Timeline, compiled, next_fire
 from dkronpy.schedule import Schedule, ScheduleError
 

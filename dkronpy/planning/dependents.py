@@ -1,7 +1,4 @@
-"""Starts dependent jobs after their parents' runs.
-
-The commit that ends a run also records which dependent jobs its end concerns. They start in that step if it has room,
-or else in the next ones. A job that needs several parents keeps the runs that have met its conditions in its state."""
+"""What follows the end of a run."""
 
 from __future__ import annotations
 
@@ -11,13 +8,29 @@ from typing import Final
 import msgspec
 
 from dkronpy.model.dependency import Dependency
-from dkronpy.model.execution import Trigger
-from dkronpy.model.parent_run import ParentRun
+from dkronpy.model.execution import ParentRun, Trigger
 from dkronpy.model.records import TriggerRecord
 from dkronpy.planning.board import Board
-from dkronpy.planning.leaving import leave_store
 from dkronpy.planning.run import Run
 from dkronpy.planning.step import Step
+
+# ---- Removes ended runs from the store, and ephemeral jobs after their first success.
+
+
+def leave_store(board: Board, step: Step, run: Run) -> None:
+    """Remove a run that nothing needs any more. An ephemeral job stays until then, because the reports on its run need
+    its definition."""
+    board.remove_run(run.job, run.group)
+    step.drop_run(run.job, run.group)
+    job = board.jobs.get(run.job)
+    if job is not None and job.ephemeral and run.succeeded:
+        step.spent.append(job.name)
+
+
+# ---- Starts dependent jobs after their parents' runs.
+#
+# The commit that ends a run also records which dependent jobs its end concerns. They start in that step if it has room,
+# or else in the next ones. A job that needs several parents keeps the runs that have met its conditions in its state.
 
 MAX_MET: Final = 20
 """How many of each parent's newest runs wait for the other parents."""

@@ -9,15 +9,15 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.model.duration import SECOND, format_duration, whole_seconds
 from dkronpy.model.execution import Execution, Origin, Reason, State, Trigger
-from dkronpy.model.host_report import HostReport
+from dkronpy.model.external_runs import HostReport
 from dkronpy.model.job import Job
 from dkronpy.model.order import Ended, Key
+from dkronpy.model.units import SECOND, format_duration, whole_seconds
 from dkronpy.planning.board import KEPT, Board
 from dkronpy.planning.clock_correction import TOLERANCE
+from dkronpy.planning.dependents import leave_store
 from dkronpy.planning.fires import next_fire
-from dkronpy.planning.leaving import leave_store
 from dkronpy.planning.run import Run
 from dkronpy.planning.step import Step
 from dkronpy.schedule import Schedule

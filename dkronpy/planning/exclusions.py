@@ -1,18 +1,22 @@
-"""Fires that calendars and blackouts exclude. An excluded fire is recorded as skipped."""
+"""Fires that don't run: excluded ones, and those that have run early."""
 
 from __future__ import annotations
 
 import functools
 import logging
+import sys
+import zlib
+from array import array
+from bisect import bisect_left
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import accumulate
 from typing import Final
 
 from dkronpy.model.calendar import Blackout, Calendar, CalendarRecord
 from dkronpy.model.execution import Reason
-from dkronpy.model.job import Job
+from dkronpy.model.job import Job, JobState
 from dkronpy.model.records import Pause
-from dkronpy.planning.early import among
 from dkronpy.planning.fires import lateness, next_fire
 from dkronpy.schedule import Schedule, ScheduleError, local_zone, parse
 from dkronpy.schedule.calendar_events import Events, parse_events
@@ -20,6 +24,44 @@ from dkronpy.schedule.spans import RecurringSpans, Spans, fixed_spans, parse_day
 from dkronpy.schedule.zones import Zone, zone
 
 log = logging.getLogger(__name__)
+
+# ---- Fires that ran before they were due, because the leader's clock was ahead.
+#
+# They are stored packed: a day of a job that runs every second takes about a hundred bytes.
+
+
+def pack(fires: Iterable[int]) -> bytes:
+    """Pack the distinct times (ns). The gaps between them repeat, so they compress well."""
+    ordered = sorted(set(fires))
+    distances = array("q", (time - before for before, time in zip([0, *ordered], ordered, strict=False)))
+    if sys.byteorder == "big":
+        distances.byteswap()
+    return zlib.compress(distances.tobytes(), 9) if ordered else b""
+
+
+@functools.lru_cache(maxsize=1024)
+def unpack(packed: bytes) -> Sequence[int]:
+    """Return the times (ns), oldest first."""
+    distances = array("q")
+    if packed:
+        distances.frombytes(zlib.decompress(packed))
+    if sys.byteorder == "big":
+        distances.byteswap()
+    return array("q", accumulate(distances))
+
+
+def early_fires(state: JobState) -> Sequence[int]:
+    """Return the job's early fires, oldest first."""
+    return () if state.early is None else unpack(state.early.fires)
+
+
+def among(fires: Sequence[int], fire: int) -> bool:
+    """Return whether this fire is among the sorted ones."""
+    place = bisect_left(fires, fire)
+    return place < len(fires) and fires[place] == fire
+
+
+# ---- Fires that calendars and blackouts exclude. An excluded fire is recorded as skipped.
 
 MAX_STEPS: Final = 1000
 """How many excluded spans a search for the next fire skips before it gives up."""

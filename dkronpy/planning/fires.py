@@ -6,11 +6,11 @@ import heapq
 from collections.abc import Callable
 from typing import Final
 
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Reason
 from dkronpy.model.job import CatchupPolicy, Job
+from dkronpy.model.units import SECOND
 from dkronpy.schedule import Schedule, ScheduleError, parse
-from dkronpy.schedule.combined import Part, Several, Shifted
+from dkronpy.schedule.base import Part, Several, Shifted
 from dkronpy.schedule.hashing import draw
 
 ON_TIME = SECOND

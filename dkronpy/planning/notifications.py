@@ -1,22 +1,59 @@
-"""Turns what people have to be told into notifications, one for each channel, and keeps track of their delivery."""
+"""Notifications and their recipients."""
 
 from __future__ import annotations
 
 import heapq
-from collections.abc import Collection
+from collections.abc import Collection, Mapping, Sequence
+from fnmatch import fnmatchcase
 from typing import Final
 
 import msgspec
 
-from dkronpy.model.channel import Channel
-from dkronpy.model.duration import SECOND
+from dkronpy.model.channel import Channel, Rule
+from dkronpy.model.job import Job
 from dkronpy.model.notification import DAY, OWNER, Alarm, Event, Notification, Outage, Problem, Subject
+from dkronpy.model.units import SECOND
 from dkronpy.planning.board import Board
 from dkronpy.planning.exclusions import blackout_spans
 from dkronpy.planning.outbox import Delivery, Outbox, Receiver, is_pending
-from dkronpy.planning.recipients import cluster_recipients, recipients
 from dkronpy.planning.step import Step
 from dkronpy.schedule import ScheduleError
+
+# ---- Picks the channels that are told about a job.
+
+
+def recipients(job: Job, channels: Mapping[str, Channel]) -> list[str]:
+    """Return the names of the job's channels: those that it names, or else those with a rule for it, or else the
+    default ones. `owner` is only returned if the job has an `owner_email`."""
+    if job.notify.to is not None:
+        return [
+            name for name in dict.fromkeys(job.notify.to) if (job.owner_email if name == OWNER else name in channels)
+        ]
+    ruled = [name for name, channel in channels.items() if any(selects(rule, job) for rule in channel.rules)]
+    return ruled or [name for name, channel in channels.items() if channel.default]
+
+
+def cluster_recipients(channels: Mapping[str, Channel]) -> list[str]:
+    """Return the names of the channels that are told about the cluster."""
+    return [name for name, channel in channels.items() if channel.cluster or channel.default]
+
+
+def selects(rule: Rule, job: Job) -> bool:
+    """Return whether every condition of the rule holds for the job. A rule without conditions selects every job."""
+    return (
+        (not rule.jobs or _named(job.name, rule.jobs))
+        and rule.tags.items() <= job.tags.items()
+        and rule.metadata.items() <= job.metadata.items()
+        and (not rule.groups or not set(rule.groups).isdisjoint(job.concurrency_groups))
+        and (not rule.owner or rule.owner == job.owner)
+    )
+
+
+def _named(name: str, patterns: Sequence[str]) -> bool:
+    return any(fnmatchcase(name, pattern.replace("[", "[[]").replace("?", "[?]")) for pattern in patterns)
+
+
+# ---- Turns what people have to be told into notifications, one for each channel, and keeps track of their delivery.
 
 MAX_SUBJECTS: Final = 100
 """How many jobs a notification lists."""

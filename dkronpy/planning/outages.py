@@ -8,16 +8,16 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.model.duration import SECOND, whole_seconds
 from dkronpy.model.execution import Execution, Reason, State
 from dkronpy.model.job import Job, JobState
 from dkronpy.model.notification import Event, Outage, Problem
+from dkronpy.model.units import SECOND, whole_seconds
 from dkronpy.planning.board import Board
+from dkronpy.planning.counters import KNOWN, usual_duration
 from dkronpy.planning.missing_nodes import last_node
 from dkronpy.planning.outbox import is_pending
 from dkronpy.planning.run import Run
 from dkronpy.planning.targeting import DRAINED, UNABLE
-from dkronpy.planning.usual import KNOWN, usual_duration
 
 MAX_OVERLAPS: Final = 3
 """How many fires in a row may be skipped because an earlier run is in flight."""

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from dkronpy.model.duration import SECOND, format_duration, whole_seconds
 from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.job import Job, JobState, last_of
 from dkronpy.model.notification import DAY, Problem
+from dkronpy.model.units import SECOND, format_duration, whole_seconds
 from dkronpy.planning.board import Board
+from dkronpy.planning.counters import KNOWN
 from dkronpy.planning.outages import away_node, covers, failing
 from dkronpy.planning.run import Run
 from dkronpy.planning.step import Step
-from dkronpy.planning.usual import KNOWN
 
 INTERVAL: Final = 5 * SECOND
 """The time (ns) between two searches."""

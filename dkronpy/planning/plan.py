@@ -7,24 +7,21 @@ import heapq
 import msgspec
 
 from dkronpy.model.execution import Reason, State
-from dkronpy.model.order import Key
-from dkronpy.model.session import Kill
+from dkronpy.model.order import Key, Kill
 from dkronpy.planning.adoption import adopt_edits, forget_deleted
 from dkronpy.planning.backfills import start_backfills
 from dkronpy.planning.board import Board
 from dkronpy.planning.counters import uncounted
-from dkronpy.planning.decision import Decision
 from dkronpy.planning.dependents import start_dependents
-from dkronpy.planning.early import among, early_fires
 from dkronpy.planning.elsewhere import apply_reports, check_runs
-from dkronpy.planning.imported_runs import count_imported
+from dkronpy.planning.exclusions import among, early_fires
 from dkronpy.planning.notifications import notify
 from dkronpy.planning.overdue import find_overdue
 from dkronpy.planning.queued import drop, start_queued
 from dkronpy.planning.results import apply_results, end_execution, remove_stored, replace
 from dkronpy.planning.starting import order, start
-from dkronpy.planning.step import MAX_SIZE, Step
-from dkronpy.planning.triggers import cancel_trigger, start_triggers
+from dkronpy.planning.step import MAX_SIZE, Decision, Step
+from dkronpy.planning.triggers import cancel_trigger, count_imported, start_triggers
 from dkronpy.schedule import env_at
 
 SMALL_RUN = MAX_SIZE // 4

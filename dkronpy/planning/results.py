@@ -16,8 +16,7 @@ from dkronpy.model.order import Ended, Key
 from dkronpy.planning.board import STARTED_DELAY, Board
 from dkronpy.planning.clock_correction import TOLERANCE
 from dkronpy.planning.counters import counted
-from dkronpy.planning.dependents import remember_dependents
-from dkronpy.planning.leaving import leave_store
+from dkronpy.planning.dependents import leave_store, remember_dependents
 from dkronpy.planning.outages import covers, did_not_run, failing, oddity, older_run_failed, recovered, run_failed
 from dkronpy.planning.run import Run
 from dkronpy.planning.step import Step

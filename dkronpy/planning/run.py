@@ -1,17 +1,23 @@
-"""A run: all executions that one fire or trigger has started."""
+"""Runs, and the queue of those that wait."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import heapq
+from bisect import insort
+from collections import Counter
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 import msgspec
 
 from dkronpy.model.checks import CheckStatus, worst
 from dkronpy.model.execution import Execution, Reason, State
-from dkronpy.model.job import JobStatus
+from dkronpy.model.job import Job, JobStatus
 from dkronpy.model.order import Key
-from dkronpy.model.records import RunRecord
+from dkronpy.model.records import ConcurrencyGroup, RunRecord
+from dkronpy.model.units import SECOND
+
+# ---- A run: all executions that one fire or trigger has started.
 
 MAX_EXECUTIONS: Final = 700
 """The most executions that a run's record has room for."""
@@ -205,3 +211,111 @@ def _size(execution: Execution) -> int:
     if execution.env or execution.origin is not None:
         execution = msgspec.structs.replace(execution, env={}, origin=None)
     return len(_encode(execution))
+
+
+# ---- The queue of runs that can't start yet, and the places that runs take in concurrency groups.
+#
+# Both are derived from the runs in the store, so nothing leaks when a leader dies: a run is queued while it has only a
+# placeholder, and takes a place while it is in flight and its executions name the concurrency group.
+
+UNDEFINED = ConcurrencyGroup().max
+"""How many runs a concurrency group allows if jobs name it but it isn't defined."""
+AGING = 600 * SECOND
+"""A run's priority rises by one for each such time (ns) in the queue, so that every run starts eventually."""
+
+
+class RunQueue:
+    """Queued runs and the places in concurrency groups. `by_job` has the group numbers of queued runs, oldest first."""
+
+    def __init__(self, limits: Mapping[str, int]) -> None:
+        self.limits = dict(limits)
+        """How many runs each concurrency group allows."""
+        self.by_job: dict[str, list[int]] = {}
+        self.changed = True
+        """Whether something has changed since the last plan that may let a queued run start."""
+        self.deadlines: list[tuple[int, str, int]] = []
+        """Until when (ns) runs wait for a node: a heap of (time, job, group). It may also hold runs that have left the
+        queue."""
+        self._without_node: dict[str, Job] = {}
+        """Definitions of jobs whose oldest queued run found no node in the last attempt."""
+        self._taken = Counter[str]()
+        self._turns = 0
+        self._last_turn: dict[str, int] = {}
+
+    def add(self, job: str, group: int, deadline: int = 0) -> None:
+        """Queue a run. It has a deadline (ns) only if it waits for a node."""
+        insort(self.by_job.setdefault(job, []), group)
+        if deadline:
+            self.set_deadline(job, group, deadline)
+        self._without_node.pop(job, None)
+        self.changed = True
+
+    def set_deadline(self, job: str, group: int, deadline: int) -> None:
+        """Let a queued run wait for a node until then (ns)."""
+        heapq.heappush(self.deadlines, (deadline, job, group))
+
+    def remove(self, job: str, group: int) -> None:
+        """Remove a run from the queue."""
+        left = self.by_job[job]
+        left.remove(group)
+        self._without_node.pop(job, None)
+        if not left:
+            del self.by_job[job]
+            self._last_turn.pop(job, None)
+        self.changed = True
+
+    def has_no_node(self, job: Job) -> None:
+        """Skip the job's queued runs until the nodes, its queue or the job itself change."""
+        self._without_node[job.name] = job
+
+    def nodes_changed(self) -> None:
+        """Try all queued runs again, because nodes have joined, left or changed."""
+        self._without_node.clear()
+        self.changed = True
+
+    def candidates(self, jobs: Mapping[str, Job]) -> list[str]:
+        """Return the jobs whose queued runs may be able to start. `jobs` has the current definitions."""
+        if not self._without_node:
+            return list(self.by_job)
+        return [
+            name
+            for name in self.by_job
+            if name not in self._without_node or self._without_node[name] is not jobs.get(name)
+        ]
+
+    def take(self, name: str) -> None:
+        """Take a place in a concurrency group; "" is none."""
+        if name:
+            self._taken[name] += 1
+
+    def release(self, name: str) -> None:
+        """Free the place of a run that has ended, if it had one."""
+        if name:
+            self._taken[name] -= 1
+        self.changed = self.changed or bool(self.by_job)
+
+    def free(self, names: Iterable[str]) -> str | None:
+        """Return the first of these concurrency groups that has a free place."""
+        for name in names:
+            if self._taken[name] < self.limits.get(name, UNDEFINED):
+                return name
+        return None
+
+    def limit(self, name: str, places: int | None) -> None:
+        """Set how many runs a concurrency group allows; None: it is no longer defined."""
+        if places is None:
+            self.limits.pop(name, None)
+        else:
+            self.limits[name] = places
+        self.changed = True
+
+    def note_turn(self, job: str) -> None:
+        """Note that one of the job's runs starts. Other jobs of the same priority go before its next run."""
+        self._turns += 1
+        self._last_turn[job] = self._turns
+
+    def rank(self, job: Job, now: int) -> tuple[int, int, int, str]:
+        """Return the sort key of the job's oldest queued run. The smallest starts first: by priority, then the job
+        whose last turn was longest ago, then the run that has waited longest."""
+        first = self.by_job[job.name][0]
+        return (-job.priority - max(now - first, 0) // AGING, self._last_turn.get(job.name, 0), first, job.name)

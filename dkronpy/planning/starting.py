@@ -13,14 +13,13 @@ from dkronpy.model.job import CatchupPolicy, Concurrency, Job
 from dkronpy.model.order import Order
 from dkronpy.model.parameter import with_defaults
 from dkronpy.planning.board import Board
-from dkronpy.planning.decision import Decision
 from dkronpy.planning.elsewhere import decide_fire, is_reported
-from dkronpy.planning.environment import automatic
 from dkronpy.planning.missing_nodes import MAX_AWAITING, Blocker, await_node, find_nodes, give_up, waits_until
 from dkronpy.planning.outages import MAX_OVERLAPS, overlapped, started_late
 from dkronpy.planning.results import count_missed
 from dkronpy.planning.run import Run
-from dkronpy.planning.step import Dispatch, Step
+from dkronpy.planning.step import Decision, Dispatch, Step
+from dkronpy.planning.targeting import automatic
 
 _TOO_LATE = frozenset({Reason.OUTSIDE_WINDOW, Reason.SUPERSEDED, Reason.NOT_WANTED})
 

@@ -1,20 +1,100 @@
-"""A step: what the leader commits at once, and what it does after the commit."""
+"""What goes into a plan, and the step that comes out."""
 
 from __future__ import annotations
 
 import math
+from collections import deque
 from dataclasses import dataclass, field
 from typing import Any, Final
 
 import msgspec
 
-from dkronpy.model.execution import Execution
-from dkronpy.model.job import JobState
+from dkronpy.model.execution import Execution, Origin, Reason, State, Trigger
+from dkronpy.model.external_runs import HostReport
+from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.notification import Notification
-from dkronpy.model.order import Ended, Order
-from dkronpy.model.records import Cursor, RunRecord, TriggerRecord
-from dkronpy.model.session import Kill
+from dkronpy.model.order import Ended, Inventory, Key, Kill, Order, Rejected, Started
+from dkronpy.model.records import Backfill, Cursor, RunRecord, TriggerRecord
 from dkronpy.planning.run import Run
+
+# ---- What has happened since the last plan.
+#
+# The leader adds to the inbox at any time. Only `plan` takes from it, so jobs and runs on the board never change
+# between two plans.
+
+
+@dataclass(slots=True)
+class Inbox:
+    """What has happened, each kind in order of arrival."""
+
+    # from users, through the store
+
+    edits: deque[tuple[str, Edit]] = field(default_factory=deque[tuple[str, Edit]])
+    states: deque[tuple[str, JobState]] = field(default_factory=deque[tuple[str, JobState]])
+    """Counters that a restored job brings along, by job."""
+    triggers: deque[tuple[str, int, TriggerRecord]] = field(default_factory=deque[tuple[str, int, TriggerRecord]])
+    """Triggers as (job, group, record)."""
+    reports: deque[tuple[str, str, HostReport]] = field(default_factory=deque[tuple[str, str, HostReport]])
+    """What hosts have reported, as (job, id of the run, report)."""
+    kills: deque[tuple[Key, str]] = field(default_factory=deque[tuple[Key, str]])
+    """Executions to end, and who asked for that."""
+    backfills: deque[tuple[str, Backfill | None]] = field(default_factory=deque[tuple[str, Backfill | None]])
+    """Each job's backfill as it is now; None: it was deleted."""
+
+    # from nodes
+
+    inventories: deque[tuple[str, Inventory]] = field(default_factory=deque[tuple[str, Inventory]])
+    """What each node has in its spool as a session begins."""
+    started: dict[Key, Started] = field(default_factory=dict[Key, Started])
+    ended: deque[Ended] = field(default_factory=deque[Ended])
+    resend: dict[Key, None] = field(default_factory=dict[Key, None])
+    """Orders that the node doesn't have and can't start any more: to be sent again."""
+
+    # from the leader itself
+
+    lost: deque[tuple[Key, str]] = field(default_factory=deque[tuple[Key, str]])
+    """Executions whose result will never be known, with the reason."""
+    stored: deque[Execution] = field(default_factory=deque[Execution])
+    """Results as the history holds them, once their reports were delivered or given up."""
+    reports_sent: set[Key] = field(default_factory=set[Key])
+    """Those of them that had reports."""
+    cleared: deque[tuple[str, int]] = field(default_factory=deque[tuple[str, int]])
+    """Jobs whose history was deleted on request, up to a time (ns)."""
+    purged: deque[str] = field(default_factory=deque[str])
+    """Deleted jobs whose history, edits and links are gone."""
+
+    def reject(self, message: Rejected, now: int) -> None:
+        """A node did not start an order and never will. The attempt failed, unless the order may be sent again."""
+        if message.again:
+            self.resend[message.key] = None
+        else:
+            self.ended.append(Ended(message.key, State.FAILED, None, now, error=message.reason))
+
+
+# ---- The decision on a fire or trigger: whether it may run.
+
+
+class Decision(msgspec.Struct, frozen=True):
+    """A fire of `job` at `fire` (ns), or a trigger for that time. With a `reason`, it does not run."""
+
+    job: Job
+    fire: int
+    trigger: Trigger = Trigger.SCHEDULE
+    reason: Reason | None = None
+    detail: str = ""
+    group: int | None = None
+    """The run's group; None: the first free number from the fire's time on."""
+    env: dict[str, str] = {}
+    """The environment that the schedule or the trigger adds."""
+    origin: Origin | None = None
+    cancelled_by: str = ""
+    last: int = 0
+    """The last fire (ns) that this decision is for, if it is for several."""
+    count: int = 1
+    """The number of fires that this decision is for."""
+
+
+# ---- A step: what the leader commits at once, and what it does after the commit.
 
 MAX_SIZE: Final = 60_000
 """A step with this many bytes takes no further decision. One decision adds at most a large run, the states of its job

@@ -11,10 +11,9 @@ import traceback
 
 import msgspec
 
-from dkronpy.plugins.contract import Failed, Message, Notifier, Processor, Result
+from dkronpy.plugins.contract import Answer, Failed, Message, Notifier, Processor, Result, Task
 from dkronpy.plugins.found import BrokenError
 from dkronpy.plugins.packaged import find, read
-from dkronpy.plugins.task import Answer, Task
 
 
 def main() -> None:

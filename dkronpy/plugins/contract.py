@@ -1,4 +1,4 @@
-"""What notifiers and processors are, and what all plug-ins have in common."""
+"""What plug-ins are, and the tasks that they get."""
 
 from __future__ import annotations
 
@@ -11,6 +11,8 @@ import msgspec
 
 from dkronpy.plugins import options
 from dkronpy.plugins.options import Duration
+
+# ---- What notifiers and processors are, and what all plug-ins have in common.
 
 O = TypeVar("O", bound=options.Options)  # noqa: E741
 
@@ -114,3 +116,27 @@ class Processor(Plugin[P]):
         """Do the work. Raise Failed if that is not possible: it is tried again, and the history keeps the output.
 
         Return None, or a text that replaces the output in the history, such as where it is now."""
+
+
+# ---- What a server and the process of a notifier or a processor tell each other.
+
+
+class Task(msgspec.Struct, frozen=True):
+    """What the process reads from its standard input."""
+
+    kind: str
+    name: str
+    config: Mapping[str, str]
+    subject: Mapping[str, Any]
+    """The fields of a Message or a Result."""
+    timeout: float
+    output: int = -1
+    """The file descriptor of an execution's output."""
+
+
+class Answer(msgspec.Struct, frozen=True):
+    """What the process writes to its standard output."""
+
+    note: str = ""
+    """The text that a processor returns."""
+    failure: str = ""

@@ -7,9 +7,8 @@ from functools import partial
 from importlib.metadata import EntryPoint
 from typing import Any, Final, NamedTuple
 
-from dkronpy.model import packaged
-from dkronpy.model.packaged import Packaged, Problems
-from dkronpy.model.processors import READERS
+from dkronpy.model import processors
+from dkronpy.model.processors import READERS, Packaged, Problems
 from dkronpy.plugins.contract import Notifier, Plugin, Processor
 from dkronpy.plugins.found import BrokenError, load, offered, package, report
 from dkronpy.plugins.options import Options, describe, read_options
@@ -29,8 +28,8 @@ class Kind(NamedTuple):
 
 
 KINDS: Final = {
-    "notifier": Kind(Notifier, packaged.NOTIFIERS, "notifier_config"),
-    "processor": Kind(Processor, packaged.PROCESSORS, "processors.{}", READERS.keys()),
+    "notifier": Kind(Notifier, processors.NOTIFIERS, "notifier_config"),
+    "processor": Kind(Processor, processors.PROCESSORS, "processors.{}", READERS.keys()),
 }
 
 

@@ -12,8 +12,7 @@ from typing import BinaryIO, Final
 
 import msgspec
 
-from dkronpy.plugins.contract import Failed
-from dkronpy.plugins.task import Answer, Task
+from dkronpy.plugins.contract import Answer, Failed, Task
 from dkronpy.runner.shell import inherited
 
 _ROOT: Final = Path(__file__).parents[2]

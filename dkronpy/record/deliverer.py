@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from dkronpy.client import DEFAULT_URL, Client, ClientError, Conflict, NotFound, Refused
-from dkronpy.model.duration import SECOND
 from dkronpy.model.times import rfc3339
+from dkronpy.model.units import SECOND
 from dkronpy.record.spool import LOCK
 from dkronpy.runner.spool import read_output
 

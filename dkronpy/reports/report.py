@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from dkronpy.model.execution import Execution
-from dkronpy.reports.go_time import GoTime
+from dkronpy.reports.template import GoTime
 
 MAX_LISTED: Final = 100
 """Executions of the run that the text of a report lists."""

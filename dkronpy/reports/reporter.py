@@ -23,9 +23,8 @@ from dkronpy.model.order import Key, Started
 from dkronpy.planning.board import Board
 from dkronpy.planning.run import Run
 from dkronpy.reports.processors.running import Processors
-from dkronpy.reports.receivers import Receivers, told_at_end, told_at_start
+from dkronpy.reports.receivers import Receivers, ReportSender, told_at_end, told_at_start
 from dkronpy.reports.report import Report
-from dkronpy.reports.sender import ReportSender
 
 log = logging.getLogger(__name__)
 

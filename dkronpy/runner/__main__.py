@@ -19,7 +19,7 @@ import sys
 from pathlib import Path
 from typing import Final, TextIO
 
-from dkronpy.runner.connection import RunnerError
+from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.runner import Runner
 from dkronpy.runner.shell import inherited
 from dkronpy.runner.spool import Spool

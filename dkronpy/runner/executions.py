@@ -18,7 +18,6 @@ from dkronpy.model.options import ConfigError
 from dkronpy.model.order import Ended, ExecutionStatus, Grown, Key, Order, Started
 from dkronpy.model.shell import ShellConfig
 from dkronpy.runner.directories import Directories, read_return_data
-from dkronpy.runner.hosted import as_command
 from dkronpy.runner.http import HttpClient, Outcome
 from dkronpy.runner.journal import (
     LONGEST_ERROR,
@@ -33,16 +32,14 @@ from dkronpy.runner.journal import (
     Spawned,
     Stopping,
 )
-from dkronpy.runner.local_execution import LocalExecution
-from dkronpy.runner.mask import Mask
+from dkronpy.runner.local_execution import LocalExecution, StartQueue
 from dkronpy.runner.process import boot_id
 from dkronpy.runner.protocol import KNOWN
-from dkronpy.runner.recovery import unacknowledged
-from dkronpy.runner.secret_values import KEY, lock, with_secrets
+from dkronpy.runner.secret_values import KEY, Mask, lock, with_secrets
+from dkronpy.runner.shell import as_command
 from dkronpy.runner.spool import INLINE, Spool, spool_name
-from dkronpy.runner.start_queue import StartQueue
 from dkronpy.runner.supervisor import Supervisor
-from dkronpy.runner.takeover import Takeover
+from dkronpy.runner.takeover import Takeover, unacknowledged
 
 log = logging.getLogger(__name__)
 

@@ -15,9 +15,9 @@ from typing import Final, NamedTuple
 
 import aiohttp
 
-from dkronpy.model.duration import format_duration
 from dkronpy.model.execution import State
 from dkronpy.model.http import HttpConfig
+from dkronpy.model.units import format_duration
 
 log = logging.getLogger(__name__)
 

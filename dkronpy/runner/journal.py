@@ -24,11 +24,10 @@ from typing import BinaryIO, Final, TypeAlias
 
 import msgspec
 
-from dkronpy.model.execution import State
+from dkronpy.model.execution import State, Usage
 from dkronpy.model.order import Ended, Key
-from dkronpy.model.usage import Usage
-from dkronpy.runner.durable import sync_directory
 from dkronpy.runner.process import MainProcess
+from dkronpy.runner.spool import sync_directory
 
 log = logging.getLogger(__name__)
 

@@ -1,24 +1,29 @@
-"""Linux processes: start, find, signal and reap them."""
+"""Processes and their descriptors."""
 
 from __future__ import annotations
 
+import asyncio
 import ctypes
 import errno
 import fcntl
 import logging
 import os
+import select
 import signal
 import struct
 import subprocess
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVarTuple
 
-from dkronpy.model.usage import Usage
+from dkronpy.model.execution import Usage
 from dkronpy.runner.measured import measured
 
 log = logging.getLogger(__name__)
+
+# ---- Linux processes: start, find, signal and reap them.
 
 MARK: Final = "DKRON_RUN"
 """The environment variable that marks the processes of an execution. Its value identifies the execution."""
@@ -314,3 +319,33 @@ def _signal(send: Callable[[int, int], None], number: int, signum: signal.Signal
         pass  # it ended by itself
     except PermissionError:
         log.error("can't send %s to process %d: it has changed its user", signum.name, number)
+
+
+# ---- Watches many descriptors with one reader of the event loop, because its readers are slow to add and remove.
+
+Arguments = TypeVarTuple("Arguments")
+
+
+class Readers:
+    """What to call when a descriptor becomes readable or its other end is closed."""
+
+    def __init__(self) -> None:
+        self._callbacks: dict[int, Callable[[], None]] = {}
+        self._epoll = select.epoll()
+        asyncio.get_running_loop().add_reader(self._epoll, self._call)
+
+    def add(self, descriptor: int, callback: Callable[[*Arguments], None], *arguments: *Arguments) -> None:
+        """Watch a descriptor, until `remove`. If it is watched already, only the callback changes."""
+        if descriptor not in self._callbacks:
+            self._epoll.register(descriptor, select.EPOLLIN)
+        self._callbacks[descriptor] = partial(callback, *arguments)
+
+    def remove(self, descriptor: int) -> None:
+        """Stop watching a descriptor, which must still be open."""
+        if self._callbacks.pop(descriptor, None) is not None:
+            self._epoll.unregister(descriptor)
+
+    def _call(self) -> None:
+        for descriptor, _ in self._epoll.poll(0):
+            if (callback := self._callbacks.get(descriptor)) is not None:  # another callback may have removed it
+                callback()

@@ -1,23 +1,139 @@
-"""Gives secrets to an execution, and lets the next runner mask them, too.
-
-The journal has them encrypted. Only the execution's processes know the key, as an environment variable."""
+"""Secrets in the runner: given to executions, and masked in their output."""
 
 from __future__ import annotations
 
+import base64
 import hashlib
 import os
-from collections.abc import Sequence
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from typing import Final, TypeAlias
 
 import msgspec
 
+from dkronpy.model.environment import filled
 from dkronpy.model.executors import HostedConfig
 from dkronpy.model.http import HttpConfig
 from dkronpy.model.options import ConfigError
 from dkronpy.model.order import Order
-from dkronpy.model.placeholder import filled
 from dkronpy.model.shell import ShellConfig
-from dkronpy.runner.mask import Mask
+
+# ---- Replaces secrets in the output of a job by `***`, also if they arrive in pieces.
+
+SHORTEST: Final = 4
+"""The fewest characters of a text that is masked."""
+_MASK: Final = b"***"
+_SCALAR: Final = re.compile(r'"(?:[^"\\]|\\.)*"|[^"\[\]{}:,]+')
+"""A text, a number, true, false or null in compact JSON."""
+
+
+class Mask:
+    """Hides each line of the secrets, and their base64, which may be part of a longer text such as `user:password`.
+
+    What could be the beginning of a secret is held back until more output comes."""
+
+    def __init__(self, secrets: Iterable[str]) -> None:
+        self._hidden = tuple({text for secret in secrets for text in _forms(secret)})
+        self._held = b""
+        self._covered = 0
+        """The first bytes of `_held` that belong to a secret whose mask was returned already."""
+
+    def feed(self, data: bytes, *, last: bool = False) -> bytes:
+        """Return what can be shown after the next piece of output. `last`: nothing is held back."""
+        data = self._held + data
+        shown = list[bytes]()
+        at, end = self._covered, len(data) if last else self._undecided(data)
+        for start, stop in self._found(data):
+            if start >= max(at, end):
+                break
+            if start >= at:
+                shown += data[at:start], _MASK
+            at = max(at, stop)
+        shown.append(data[at:end])
+        self._held, self._covered = data[end:], max(at - end, 0)
+        return b"".join(shown)
+
+    def text(self, text: str) -> str:
+        """Return a whole text without the secrets."""
+        masked = Mask(())
+        masked._hidden = self._hidden
+        return masked.feed(text.encode(errors="replace"), last=True).decode(errors="replace")
+
+    def json(self, data: str) -> str:
+        """Return compact JSON without the secrets, which may also be numbers or have escaped characters."""
+
+        def hidden(found: re.Match[str]) -> str:
+            text = msgspec.json.decode(found[0], type=str) if found[0].startswith('"') else found[0]
+            masked = self.text(text)
+            return found[0] if masked == text else msgspec.json.encode(masked).decode()
+
+        found = _SCALAR.sub(hidden, data)
+        return found if self.text(found) == found else '"***"'  # a secret may be JSON itself
+
+    def _found(self, data: bytes) -> list[tuple[int, int]]:
+        """Return where secrets are, in order. They may overlap."""
+        places = list[tuple[int, int]]()
+        for hidden in self._hidden:
+            start = data.find(hidden)
+            while start >= 0:
+                places.append((start, start + len(hidden)))
+                start = data.find(hidden, start + 1)
+        return sorted(places)
+
+    def _undecided(self, data: bytes) -> int:
+        """Return where the first secret may begin that is not complete yet."""
+        first = len(data)
+        for hidden in self._hidden:
+            start = data.find(hidden[:1], max(len(data) - len(hidden) + 1, 0), first)
+            while start >= 0 and not hidden.startswith(data[start:]):
+                start = data.find(hidden[:1], start + 1, first)
+            first = start if start >= 0 else first
+        return first
+
+
+class Silence(Mask):
+    """Hides everything, because the secrets are not known."""
+
+    def __init__(self) -> None:
+        super().__init__(())
+
+    def feed(self, data: bytes, *, last: bool = False) -> bytes:
+        return b""
+
+    def text(self, text: str) -> str:
+        return ""
+
+    def json(self, data: str) -> str:
+        return ""
+
+
+def _forms(secret: str) -> Iterator[bytes]:
+    """Yield the texts that reveal a secret."""
+    if len(secret) < SHORTEST:
+        return
+    for line in secret.splitlines():
+        if len(line.strip()) >= SHORTEST:
+            yield line.strip().encode()
+    if secret.lstrip().startswith(("{", "[")):
+        with suppress(msgspec.DecodeError):  # returned data has no spaces between its values
+            compact = msgspec.json.encode(msgspec.json.decode(secret))
+            if len(compact) >= SHORTEST:
+                yield compact
+    data = secret.encode()
+    for before in range(3):  # the bytes before the secret shift its base64 by 0, 2 or 4 bits
+        encoded = base64.b64encode(bytes(before) + data)
+        own = encoded[-(-before * 8 // 6) : (before + len(data)) * 8 // 6]
+        yield own
+        yield own.translate(_URL_SAFE)
+
+
+_URL_SAFE: Final = bytes.maketrans(b"+/", b"-_")
+
+
+# ---- Gives secrets to an execution, and lets the next runner mask them, too.
+#
+# The journal has them encrypted. Only the execution's processes know the key, as an environment variable.
 
 KEY: Final = "DKRON_RUN_KEY"
 """The environment variable with the key."""

@@ -1,4 +1,4 @@
-"""The `shell` executor: runs a command as a process."""
+"""Starts a job's process: a command, or an executor."""
 
 from __future__ import annotations
 
@@ -7,17 +7,93 @@ import grp
 import os
 import pwd
 import subprocess
+import sys
 import time
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
+import msgspec
+
+from dkronpy.model.execution import execution_id
+from dkronpy.model.executors import HostedConfig
 from dkronpy.model.order import Order
 from dkronpy.model.shell import ShellConfig
+from dkronpy.model.times import epoch_text
 from dkronpy.runner import process
 from dkronpy.runner.directories import Directories
-from dkronpy.runner.environment import arguments, environment, given, of_directory
 from dkronpy.runner.spool import Output
+
+# ---- The environment variables of a job's process.
+#
+# They come from these sources, and later ones win: the runner's environment, the node's facts about the execution, the
+# leader's and the cluster's variables (the order's `env`), the job, the trigger.
+
+
+def environment(
+    config: ShellConfig, order: Order, inherited: Mapping[str, str], identity: Mapping[str, str], now: int
+) -> dict[str, str]:
+    """Return the environment of an execution that starts `now` (ns). `identity` has the variables of its user."""
+    base = clean(inherited) if config.clean_env else inherited
+    return {
+        **base,
+        **identity,
+        "PWD": config.cwd or "/",
+        "START_TIME": epoch_text(now),
+        **given(config, order),
+    }
+
+
+def given(config: ShellConfig, order: Order) -> dict[str, str]:
+    """Return the variables that the servers, the job and the trigger set."""
+    return {**order.env, **config.env, **order.overrides}
+
+
+def clean(inherited: Mapping[str, str]) -> dict[str, str]:
+    """Return the minimal environment that dsari gives to jobs."""
+    try:
+        home, name = (entry := pwd.getpwuid(os.geteuid())).pw_dir, entry.pw_name
+    except KeyError:  # a container's user may have no entry
+        home, name = "/", str(os.geteuid())
+    return {"HOME": home, "LOGNAME": name, "PATH": inherited.get("PATH") or "/usr/bin:/bin"}
+
+
+def arguments(config: ShellConfig, order: Order) -> tuple[str, ...]:
+    """Return the command and its arguments."""
+    if not config.append_run:
+        return config.argv
+    return (*config.argv, job_name(order), execution_id(order.group, order.attempt, order.node))
+
+
+def job_name(order: Order) -> str:
+    """Return the job's name as its runs know it: of a dsari job, the name there."""
+    return order.env.get("JOB_NAME", order.job)
+
+
+def of_directory(config: ShellConfig, order: Order, directory: Path, data_dir: Path) -> dict[str, str]:
+    """Return the variables of an execution with its own directory."""
+    found = {
+        "CI": "true",
+        "RUN_DIR": str(directory),
+        "JOB_DIR": str(directory.parent),
+        "DATA_DIR": str(data_dir),
+    }
+    if config.jenkins_env:
+        execution = execution_id(order.group, order.attempt, order.node)
+        found |= {
+            "BUILD_NUMBER": execution,
+            "BUILD_ID": execution,
+            "BUILD_URL": f"{directory.as_uri()}/",
+            "BUILD_TAG": f"dsari-{job_name(order)}-{execution}",
+            "NODE_NAME": order.node,
+            "JENKINS_URL": f"{data_dir.as_uri()}/",
+            "EXECUTOR_NUMBER": "0",
+            "WORKSPACE": str(directory),
+        }
+    return found
+
+
+# ---- The `shell` executor: runs a command as a process.
 
 _OURS: Final = ("DKRON_", "DKRONPY_")
 
@@ -149,3 +225,23 @@ def _explain(error: Exception, command: str) -> NotStartedError:
 
 def _shown(command: str) -> str:
     return repr(command if len(command) <= 100 else command[:100] + "…")
+
+
+# ---- Executors that have a process of their own: how the runner starts it.
+
+_ROOT = Path(__file__).parents[2]
+"""Makes Python find the executors of this release."""
+
+
+def as_command(order: Order, config: HostedConfig) -> tuple[Order, ShellConfig]:
+    """Return the command that runs the executor, and its order. The executor reads the whole order from standard input:
+    the job's variables are meant for what it starts, not for its own process."""
+    command = ShellConfig(
+        argv=(sys.executable, "-m", "dkronpy.executors", order.executor),
+        cwd=str(_ROOT),
+        payload=msgspec.msgpack.encode(order),
+        timeout=config.timeout,
+        grace=config.grace,
+        kill_on_shutdown=config.kill_on_shutdown,
+    )
+    return msgspec.structs.replace(order, env={}, overrides={}), command

@@ -1,14 +1,4 @@
-"""The spool directory.
-
-    id           a random id. A new disk gets a new one, and orders for another spool don't count here
-    starting     locked while a runner starts
-    runner.log   the runners' log
-    out/<execution>/<offset>   an execution's output, starting at this byte
-
-Each runner also has a slot, see `dkronpy.runner.slots`.
-
-An execution's output is kept in a few files, of which the oldest are deleted.
-"""
+"""The spool."""
 
 from __future__ import annotations
 
@@ -23,15 +13,48 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from dkronpy.runner.durable import replace_file
-from dkronpy.runner.mask import Mask
-from dkronpy.runner.output_file import OutputFile
+from dkronpy.runner.directories import OutputFile
+from dkronpy.runner.secret_values import Mask
 from dkronpy.runner.slots import slots
 
 if TYPE_CHECKING:
     from dkronpy.model.order import Key
 
 log = logging.getLogger(__name__)
+
+# ---- Files that survive a power failure.
+
+
+def replace_file(path: Path, text: str) -> None:
+    """Write a file, so that after a crash it has either its old or its new content. Raises: OSError."""
+    draft = path.with_suffix(".new")
+    with open(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="ascii") as file:
+        file.write(text)
+        file.flush()
+        os.fsync(file.fileno())
+    draft.rename(path)
+    sync_directory(path.parent)
+
+
+def sync_directory(path: Path) -> None:
+    """Make the names of new and renamed files durable. Raises: OSError."""
+    directory = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        os.fsync(directory)
+    finally:
+        os.close(directory)
+
+
+# ---- The spool directory.
+#
+#     id           a random id. A new disk gets a new one, and orders for another spool don't count here
+#     starting     locked while a runner starts
+#     runner.log   the runners' log
+#     out/<execution>/<offset>   an execution's output, starting at this byte
+#
+# Each runner also has a slot, see `dkronpy.runner.slots`.
+#
+# An execution's output is kept in a few files, of which the oldest are deleted.
 
 CAP: Final = 1 << 20
 """The size of an output file in bytes."""

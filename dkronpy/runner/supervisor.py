@@ -13,15 +13,15 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Final, Protocol
 
-from dkronpy.model.duration import SECOND, format_duration
 from dkronpy.model.execution import State
 from dkronpy.model.order import Order
 from dkronpy.model.shell import ShellConfig
+from dkronpy.model.units import SECOND, format_duration
 from dkronpy.runner import process, shell
 from dkronpy.runner.directories import Directories
 from dkronpy.runner.journal import Exited, Spawned, Stopping
 from dkronpy.runner.local_execution import LocalExecution
-from dkronpy.runner.readers import Readers
+from dkronpy.runner.process import Readers
 from dkronpy.runner.secret_values import KEY, unlocked
 
 log = logging.getLogger(__name__)

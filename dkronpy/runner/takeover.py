@@ -1,8 +1,4 @@
-"""How a new runner takes over from earlier ones.
-
-Every agent starts its own runner. Runners of earlier agents take no more orders, and finish the executions they have.
-The new runner takes over the executions of runners that died.
-"""
+"""How a new runner takes over from earlier ones."""
 
 from __future__ import annotations
 
@@ -11,20 +7,59 @@ import fcntl
 import logging
 import os
 import signal
-from collections.abc import Generator, Sequence
+from collections.abc import Generator, Iterable, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from dkronpy.model.order import Order
 from dkronpy.runner import journal
-from dkronpy.runner.connection import Connection
-from dkronpy.runner.journal import ROOM_FOR_END, Journal, Memory, Record
-from dkronpy.runner.protocol import TOLD_TO_END
-from dkronpy.runner.recovery import unacknowledged
+from dkronpy.runner.journal import ROOM_FOR_END, Accepted, Acked, Journal, Memory, Opened, Record, Remembered
+from dkronpy.runner.protocol import TOLD_TO_END, Connection
 from dkronpy.runner.slots import Slot, add, slots
 
 log = logging.getLogger(__name__)
+
+# ---- Finds the unacknowledged executions in runners' journals.
+
+
+class ReplayedExecution:
+    """The records of one execution. `boot` identifies the boot of the machine in which the runner accepted it."""
+
+    def __init__(self, accepted: Accepted, boot: str) -> None:
+        self.accepted = accepted
+        self.boot = boot
+        self.later: list[Record] = []
+
+
+def unacknowledged(records: Iterable[Record], memory: Memory) -> dict[str, ReplayedExecution]:
+    """Return the unacknowledged executions by id, and add the acknowledged ones to `memory`.
+
+    An execution can appear twice, if a runner was killed while it merged two journals.
+    """
+    found: dict[str, ReplayedExecution] = {}
+    acknowledged: set[str] = set()
+    boot = ""
+    for record in records:
+        match record:
+            case Opened():
+                boot = record.boot
+            case Accepted():
+                found.setdefault(record.id, ReplayedExecution(record, boot))
+            case Acked():
+                memory.add(record.ids, record.at)
+                acknowledged.update(record.ids)
+            case Remembered():
+                memory.restore(record)
+            case _:
+                found[record.id].later.append(record)
+    return {name: execution for name, execution in found.items() if name not in acknowledged}
+
+
+# ---- How a new runner takes over from earlier ones.
+#
+# Every agent starts its own runner. Runners of earlier agents take no more orders, and finish the executions they have.
+# The new runner takes over the executions of runners that died.
 
 _TIMEOUT: Final = 30.0  # seconds
 _RETRY: Final = 0.02  # seconds

@@ -1,13 +1,16 @@
-"""The interface that every schedule implements."""
+"""The interface of schedules, and its simple implementations."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Protocol
+from typing import Final, Protocol
 
 import msgspec
 
-from dkronpy.schedule.zones import Zone
+from dkronpy.model.units import SECOND
+from dkronpy.schedule.zones import LAST_SECOND, Zone
+
+# ---- The interface that every schedule implements.
 
 
 class Schedule(Protocol):
@@ -82,3 +85,129 @@ def env_at(schedule: Schedule, fire: int) -> dict[str, str]:
     if isinstance(schedule, Atom):
         return {}
     return {name: value for source in schedule.sources(fire) for name, value in source.env.items()}
+
+
+# ---- Simple schedules: at an interval, once, or never.
+
+END: Final = LAST_SECOND * SECOND
+"""The end of all schedules (ns): no fire is at or after this time."""
+
+
+class Every(Atom, frozen=True, gc=False):
+    """Fires at multiples of ``interval`` ns since the epoch, so the times are the same on every server."""
+
+    interval: int
+    zone: Zone
+
+    def next(self, after: int) -> int | None:
+        fire = (after // self.interval + 1) * self.interval
+        return fire if fire < END else None
+
+    def count(self, after: int, until: int) -> int:
+        return max(0, min(until, END - 1) // self.interval - after // self.interval)
+
+
+class Once(Atom, frozen=True, gc=False):
+    """Fires once, at ``at``. ``late`` is its grace."""
+
+    at: int
+    late: int | None
+    zone: Zone
+
+    @property
+    def grace(self) -> int | None:
+        return self.late
+
+    def next(self, after: int) -> int | None:
+        return self.at if after < self.at else None
+
+    def count(self, after: int, until: int) -> int:
+        return int(after < self.at <= until)
+
+
+class Never(Atom, frozen=True, gc=False):
+    """Never fires: the job only runs when triggered."""
+
+    zone: Zone
+
+    def next(self, after: int) -> int | None:
+        return None
+
+    def count(self, after: int, until: int) -> int:
+        return 0
+
+
+# ---- Schedules that combine or shift others.
+
+
+class Shifted(msgspec.Struct, frozen=True):
+    """Fires ``shift`` ns after each fire of ``schedule``."""
+
+    schedule: Schedule
+    shift: int
+
+    @property
+    def zone(self) -> Zone:
+        return self.schedule.zone
+
+    @property
+    def grace(self) -> int | None:
+        return self.schedule.grace
+
+    @property
+    def arithmetic(self) -> bool:
+        return self.schedule.arithmetic
+
+    def next(self, after: int) -> int | None:
+        fire = self.schedule.next(after - self.shift)
+        return None if fire is None or fire + self.shift >= END else fire + self.shift
+
+    def count(self, after: int, until: int) -> int:
+        return self.schedule.count(after - self.shift, min(until, END - 1) - self.shift)
+
+    def sources(self, fire: int) -> Sequence[Source]:
+        return self.schedule.sources(fire - self.shift)
+
+
+class Part(msgspec.Struct, frozen=True):
+    """One of several schedules, and the environment variables for its runs."""
+
+    schedule: Schedule
+    env: Mapping[str, str] = {}
+
+
+class Several(msgspec.Struct, frozen=True):
+    """Fires whenever one of its parts does. Fires at the same time count as one. There is at least one part."""
+
+    parts: tuple[Part, ...]
+
+    @property
+    def zone(self) -> Zone:
+        return self.parts[0].schedule.zone
+
+    @property
+    def grace(self) -> int | None:
+        return self.parts[0].schedule.grace
+
+    @property
+    def arithmetic(self) -> bool:
+        return len(self.parts) == 1 and self.parts[0].schedule.arithmetic
+
+    def next(self, after: int) -> int | None:
+        return min((fire for part in self.parts if (fire := part.schedule.next(after)) is not None), default=None)
+
+    def count(self, after: int, until: int) -> int:
+        if len(self.parts) == 1:
+            return self.parts[0].schedule.count(after, until)
+        total = 0
+        while (fire := self.next(after)) is not None and fire <= until:
+            total, after = total + 1, fire
+        return total
+
+    def sources(self, fire: int) -> Sequence[Source]:
+        return [
+            msgspec.structs.replace(source, env={**source.env, **part.env})
+            for part in self.parts
+            if part.schedule.next(fire - 1) == fire
+            for source in part.schedule.sources(fire)
+        ]

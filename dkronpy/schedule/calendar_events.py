@@ -10,15 +10,12 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from dkronpy.model.duration import SECOND
-from dkronpy.schedule.durations import duration_seconds
+from dkronpy.model.units import SECOND
 from dkronpy.schedule.errors import ScheduleError
-from dkronpy.schedule.ical_text import Component, Property, parse_components, unescaped
+from dkronpy.schedule.ical_text import Component, FileZones, Property, duration_seconds, parse_components, unescaped
 from dkronpy.schedule.icalendar import Moment, combined_rule, parse_moment, with_dates
-from dkronpy.schedule.recurrence import MAX_LEAPS
-from dkronpy.schedule.rule import Rule, ShiftedRule
+from dkronpy.schedule.recurrence import MAX_LEAPS, Rule, ShiftedRule
 from dkronpy.schedule.spans import FixedSpans, RecurringSpans, Spans, fixed_spans
-from dkronpy.schedule.vtimezone import FileZones
 from dkronpy.schedule.zones import DAY, LAST_SECOND, Zone
 
 MAX_RECURRING: Final = 500

@@ -8,8 +8,8 @@ from typing import Final
 
 from cron_descriptor import ExpressionDescriptor, FormatError, MissingFieldError, Options
 
-from dkronpy.model.duration import format_duration
 from dkronpy.model.job import Hash
+from dkronpy.model.units import format_duration
 from dkronpy.schedule.parser import fields_of, interval_of
 
 _UNITS: Final = {

@@ -12,8 +12,8 @@ from collections.abc import Sequence
 from typing import Final
 
 from dkronpy.model.job import Hash
+from dkronpy.schedule.cron import FIELDS, WEEKDAY, Field, fault, value_of
 from dkronpy.schedule.errors import ScheduleError
-from dkronpy.schedule.fields import FIELDS, WEEKDAY, Field, fault, value_of
 
 _HASHED: Final = re.compile(r"([HR])(?:\((\w{1,4})-(\w{1,4})\))?(?:/(\d{1,4}))?", re.ASCII)
 _DAYS: Final = ("Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday")

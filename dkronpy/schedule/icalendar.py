@@ -15,12 +15,11 @@ from typing import Final
 import msgspec
 
 from dkronpy.model.job import Hash
+from dkronpy.schedule.cron import FIELDS
 from dkronpy.schedule.errors import ScheduleError
-from dkronpy.schedule.fields import FIELDS
 from dkronpy.schedule.hashing import crc, draw
-from dkronpy.schedule.recurrence import MAX_LEAPS, Frequency, Recurrence
-from dkronpy.schedule.rule import Rule
-from dkronpy.schedule.times import Times
+from dkronpy.schedule.local_clock import Times
+from dkronpy.schedule.recurrence import MAX_LEAPS, Frequency, Recurrence, Rule
 from dkronpy.schedule.years import DayParts, year_days
 from dkronpy.schedule.zones import DAY, EPOCH_ORDINAL, LAST_SECOND, Zone, zone
 

@@ -8,21 +8,17 @@ import functools
 import re
 from typing import Final
 
-from dkronpy.model.duration import SECOND, parse_with_unit
 from dkronpy.model.job import Hash
 from dkronpy.model.times import has_offset, parse_rfc3339, parse_time
-from dkronpy.schedule.base import Schedule
-from dkronpy.schedule.combined import Shifted
-from dkronpy.schedule.cron import Cron
-from dkronpy.schedule.days import matching_days
-from dkronpy.schedule.durations import duration_seconds
+from dkronpy.model.units import SECOND, parse_with_unit
+from dkronpy.schedule.base import Every, Never, Once, Schedule, Shifted
+from dkronpy.schedule.cron import DAY_OF_MONTH, FIELDS, MONTH, WEEKDAY, Cron, expand, matching_days
 from dkronpy.schedule.errors import ScheduleError
-from dkronpy.schedule.fields import DAY, FIELDS, MONTH, WEEKDAY, expand
 from dkronpy.schedule.hashing import crc, resolve
+from dkronpy.schedule.ical_text import duration_seconds
 from dkronpy.schedule.icalendar import is_icalendar, parse_icalendar
-from dkronpy.schedule.other_formats import translations
-from dkronpy.schedule.simple import Every, Never, Once
-from dkronpy.schedule.times import Times
+from dkronpy.schedule.local_clock import Times
+from dkronpy.schedule.mistakes import translations
 from dkronpy.schedule.zones import Zone, local_zone, zone
 
 MAX_LENGTH: Final = 1000
@@ -224,7 +220,9 @@ def _cron(texts: tuple[str, ...], where: Zone) -> Cron:
     on = matching_days(day, month, weekday)
     if on is None:
         _, _, _, *named = texts
-        shown = ", ".join(f"{field.name} {text!r}" for field, text in zip((DAY, MONTH, WEEKDAY), named, strict=True))
+        shown = ", ".join(
+            f"{field.name} {text!r}" for field, text in zip((DAY_OF_MONTH, MONTH, WEEKDAY), named, strict=True)
+        )
         raise ScheduleError(f"the schedule never fires: no day matches {shown}")
     return Cron(minute.star or hour.star, where, on, Times(hour.mask, minute.mask, second.mask))
 

@@ -6,7 +6,7 @@ from enum import StrEnum
 
 import msgspec
 
-from dkronpy.model.duration import SECOND
+from dkronpy.model.units import SECOND
 from dkronpy.schedule.base import Schedule
 from dkronpy.schedule.local_clock import ClockSchedule
 

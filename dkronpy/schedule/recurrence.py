@@ -1,20 +1,23 @@
-"""One RRULE of RFC 5545 on a clock without a time zone. Finds the next match by arithmetic, however old the rule is.
-
-A rule has periods (every INTERVAL-th year, month, …, second from its start) and a pattern (days and times). The search
-alternates between the next period and the next match of the pattern, until both agree.
-"""
+"""Schedules made of iCalendar rules."""
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from datetime import date
 from enum import IntEnum
 from typing import Final
 
 import msgspec
 
-from dkronpy.schedule.times import Times
+from dkronpy.schedule.local_clock import ClockSchedule, Times
 from dkronpy.schedule.years import YearDays
 from dkronpy.schedule.zones import DAY, EPOCH_ORDINAL, LAST_SECOND
+
+# ---- One RRULE of RFC 5545 on a clock without a time zone. Finds the next match by arithmetic, however old the rule
+# is.
+#
+# A rule has periods (every INTERVAL-th year, month, …, second from its start) and a pattern (days and times). The
+# search alternates between the next period and the next match of the pattern, until both agree.
 
 MAX_LEAPS: Final = 10_000
 """The most steps in a search, which bounds it to about 30 ms. A rule that needs more counts as ended."""
@@ -157,3 +160,52 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
         if self.frequency > Frequency.MINUTELY:
             masks[2] &= 1 << rest % 60
         return Times(*masks) if all(masks) else None
+
+
+# ---- Schedules made of iCalendar rules and dates.
+
+_NEVER: Final = LAST_SECOND + 10 * DAY
+
+
+class Rule(ClockSchedule, frozen=True, gc=False):
+    """All times of the rules and dates except the removed ones, in seconds on the local clock."""
+
+    rules: tuple[Recurrence, ...]
+    dates: tuple[int, ...] = ()
+    """Ascending."""
+    removed: frozenset[int] = frozenset()
+    removed_days: frozenset[int] = frozenset()
+
+    @property
+    def arithmetic(self) -> bool:
+        return False
+
+    def next_local(self, local: int) -> int:
+        while True:
+            found = min((time for rule in self.rules if (time := rule.next(local)) is not None), default=_NEVER)
+            index = bisect_left(self.dates, local)
+            if index < len(self.dates):
+                found = min(found, self.dates[index])
+            if found // DAY in self.removed_days:
+                local = (found // DAY + 1) * DAY
+            elif found in self.removed:
+                local = found + 1
+            else:
+                return found
+
+    def count_local(self, first: int, end: int) -> int:
+        total = 0
+        while (first := self.next_local(first) + 1) <= end:
+            total += 1
+        return total
+
+
+class ShiftedRule(Rule, frozen=True, gc=False):
+    """The times of a rule from ``since`` on, each ``shift`` seconds later."""
+
+    since: int = 0
+    shift: int = 0
+
+    def next_local(self, local: int) -> int:
+        found = Rule.next_local(self, max(local - self.shift, self.since))
+        return found if found >= LAST_SECOND else found + self.shift

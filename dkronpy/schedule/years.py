@@ -13,8 +13,8 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.schedule.days import is_leap
-from dkronpy.schedule.times import lowest
+from dkronpy.schedule.cron import is_leap
+from dkronpy.schedule.local_clock import lowest
 from dkronpy.schedule.zones import EPOCH_ORDINAL
 
 _LAST_YEAR: Final = 2263

@@ -1,18 +1,23 @@
-"""Time zones as spans of constant offset, so that most steps of a schedule need no call to zoneinfo."""
+"""Time zones and local times."""
 
 from __future__ import annotations
 
 import functools
 import os
+import re
 from bisect import bisect_right
 from datetime import date, datetime, tzinfo
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple, cast
 
-from dkronpy.model.duration import SECOND
+from dkronpy.model.fields import SpecError
+from dkronpy.model.scalars import as_list
+from dkronpy.model.times import has_offset, parse_time, rfc3339
+from dkronpy.model.units import SECOND
 from dkronpy.schedule.errors import ScheduleError
-from dkronpy.schedule.host_zone import host_zone
-from dkronpy.schedule.zone_names import advice, known_zone
+from dkronpy.schedule.zone_names import advice, host_zone, known_zone
+
+# ---- Time zones as spans of constant offset, so that most steps of a schedule need no call to zoneinfo.
 
 DAY: Final = 86_400
 EPOCH_ORDINAL: Final = date(1970, 1, 1).toordinal()
@@ -132,3 +137,68 @@ def local_zone() -> str:
 
     Raises ScheduleError, which says how to name the zone, if it has no IANA name. Servers do not start then."""
     return host_zone(os.environ.get("TZ"), Path("/etc/localtime"), Path("/etc/timezone"))
+
+
+# ---- Adds the offset of the right time zone to times that users write without one.
+
+_TIMES: Final = (("starts_at", False), ("expires_at", True), ("at", False), ("from", False), ("to", True))
+_NAMED_ZONE: Final = re.compile(r"(.*\S)\s+([A-Z]\w+/[\w/+-]+)", re.ASCII | re.DOTALL)
+_FIELDS: Final = (*(field for field, _ in _TIMES), "blackouts")
+_BLACKOUT_TIMES: Final = (("start", False), ("end", True))
+
+
+def with_offsets(data: object) -> object:
+    """Return the JSON object of a job, calendar, trigger or backfill with its times in RFC 3339. These include
+    the times of its blackouts.
+
+    A time without an offset belongs to the `timezone` of its blackout, else of the object, else to the server's. When
+    clocks change, it follows the rule of schedules: a skipped time is the moment of the change, and a time that occurs
+    twice is the first.
+
+    Raises SpecError with every time that can't be read."""
+    if not isinstance(data, dict):
+        return data
+    record = cast("dict[str, Any]", data)
+    if not any(map(record.get, _FIELDS)):
+        return record
+    errors: list[tuple[str, str]] = []
+    timezone = record.get("timezone")
+    found = _resolved(record, _TIMES, timezone, "", errors)
+    blackouts = as_list(record.get("blackouts"))
+    if isinstance(blackouts, list) and blackouts:
+        resolved = [
+            _resolved(cast("dict[str, Any]", blackout), _BLACKOUT_TIMES, timezone, f"blackouts.{index}.", errors)
+            if isinstance(blackout, dict)
+            else blackout
+            for index, blackout in enumerate(cast("list[object]", blackouts))
+        ]
+        found = {**found, "blackouts": resolved}
+    if errors:
+        raise SpecError(list(dict.fromkeys(errors)))
+    return found
+
+
+def _resolved(
+    record: dict[str, Any],
+    fields: tuple[tuple[str, bool], ...],
+    timezone: object,
+    path: str,
+    errors: list[tuple[str, str]],
+) -> dict[str, Any]:
+    """Return the record with its time `fields` in RFC 3339. The second part of each says whether it ends something."""
+    for field, end in fields:
+        text = record.get(field)
+        if not isinstance(text, str) or not text or has_offset(text):
+            continue
+        own = record.get("timezone") or timezone
+        if (named := _NAMED_ZONE.fullmatch(text)) is not None:
+            text, own = named.groups()
+        try:
+            where = zone(own if isinstance(own, str) and own else local_zone())
+            record = {**record, field: rfc3339(parse_time(text, where.to_utc, end=end))}
+        except ScheduleError as error:
+            at_fault = f"{path}{field}" if named else f"{path}timezone" if record.get("timezone") else "timezone"
+            errors.append((at_fault, str(error)))
+        except ValueError as error:
+            errors.append((f"{path}{field}", str(error)))
+    return record

@@ -1,16 +1,22 @@
-"""The interface of every store: guarded, atomic commits, paged reads, and watches without gaps.
-
-Keys are text, values are bytes. Every change gives its key a new revision. Revisions grow with every commit of the
-store and never repeat, even if a key is deleted and created again.
-"""
+"""The contract of a store, and its options."""
 
 from __future__ import annotations
 
 import asyncio
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Iterable, Sequence
+from dataclasses import KW_ONLY, dataclass, field
+from typing import TYPE_CHECKING, Final
 
 import msgspec
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+# ---- The interface of every store: guarded, atomic commits, paged reads, and watches without gaps.
+#
+# Keys are text, values are bytes. Every change gives its key a new revision. Revisions grow with every commit of the
+# store and never repeat, even if a key is deleted and created again.
 
 MAX_PARTS = 60
 """The most guards and operations in one commit, together, that every store accepts (Consul allows 64, DynamoDB
@@ -152,3 +158,61 @@ class Store(ABC):
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         """Apply all operations if all guards hold, atomically and durably. Return the keys' new revision. Raises
         Conflict, TooLarge, StoreFull, Unavailable (nothing was written) or OutcomeUnknown."""
+
+
+# ---- Splits many changes into commits that every store accepts.
+
+MOST: Final = MAX_PARTS - 10
+"""Operations of one commit. The rest is for guards."""
+_GUARD_BYTES: Final = 1000
+"""Bytes for the keys of the guards."""
+
+
+def batches(operations: Iterable[Operation]) -> list[list[Operation]]:
+    """Return the operations in batches that each fit into one commit, together with a few guards."""
+    found: list[list[Operation]] = []
+    size = MAX_BYTES
+    for operation in operations:
+        more = len(operation.key.encode()) + (len(operation.value) if isinstance(operation, Put) else 0)
+        if size + more > MAX_BYTES - _GUARD_BYTES or len(found[-1]) == MOST:
+            found.append([])
+            size = 0
+        found[-1].append(operation)
+        size += more
+    return found
+
+
+# ---- The options of a store, as the settings give them. Every store's module has a function `create` that takes them.
+
+
+@dataclass(frozen=True, slots=True)
+class StoreAccess:
+    """How to reach a shared store. The files are for TLS. `sentinel_password` is for Redis' Sentinels if they don't
+    accept the store's own user and password.
+
+    `timeout` is about how many seconds one try of a call may take, and `patience` how many a watch tries to resume.
+    """
+
+    machines: Sequence[str]
+    _: KW_ONLY
+    user: str = ""
+    password: str = field(default="", repr=False)
+    sentinel_user: str = ""
+    sentinel_password: str = field(default="", repr=False)
+    ca_file: Path | None = None
+    cert_file: Path | None = None
+    key_file: Path | None = None
+    timeout: float = 2.0
+    patience: float = 10.0
+
+    @property
+    def tls_files(self) -> tuple[Path | None, Path | None, Path | None]:
+        return self.ca_file, self.cert_file, self.key_file
+
+
+@dataclass(frozen=True, slots=True)
+class StoreOptions:
+    """The embedded store lives in `file`. `access` is for shared stores."""
+
+    file: Path
+    access: StoreAccess

@@ -7,7 +7,7 @@ import os
 import ssl
 from typing import TYPE_CHECKING, NamedTuple
 
-from dkronpy.files.versions import Version, version_of
+from dkronpy.files.text import Version, version_of
 
 if TYPE_CHECKING:
     import socket

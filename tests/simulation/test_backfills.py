@@ -7,10 +7,10 @@ from collections import Counter
 import msgspec
 import pytest
 
-from dkronpy.model.backfill import Backfill, BackfillPolicy
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Execution, State, Trigger
 from dkronpy.model.job import Concurrency, Job, ScheduleEntry
+from dkronpy.model.records import Backfill, BackfillPolicy
+from dkronpy.model.units import SECOND
 from tests.conftest import FULL
 from tests.simulation.test_dependents import OneFault
 from tests.simulation.test_run_queue import Watched, in_flight

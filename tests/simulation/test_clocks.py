@@ -6,10 +6,10 @@ from collections import Counter
 
 import pytest
 
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import State, Trigger
 from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Job
-from dkronpy.planning.early import pack, unpack
+from dkronpy.model.units import SECOND
+from dkronpy.planning.exclusions import pack, unpack
 from tests.conftest import FULL
 from tests.simulation.test_scheduling import run
 from tests.simulation.world import World

@@ -5,10 +5,9 @@ from __future__ import annotations
 import pytest
 
 from dkronpy.model.dependency import Dependency, Outcome, Parent, Require
-from dkronpy.model.duration import SECOND
-from dkronpy.model.execution import Execution, Reason, State, Trigger
+from dkronpy.model.execution import Execution, ParentRun, Reason, State, Trigger
 from dkronpy.model.job import Job
-from dkronpy.model.parent_run import ParentRun
+from dkronpy.model.units import SECOND
 from tests.conftest import FULL
 from tests.simulation.test_scheduling import quiet, run
 from tests.simulation.world import World

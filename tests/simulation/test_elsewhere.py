@@ -9,11 +9,11 @@ from collections import Counter
 import msgspec
 import pytest
 
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Execution, Reason, State, Trigger
-from dkronpy.model.host_report import HostReport
+from dkronpy.model.external_runs import HostReport
 from dkronpy.model.job import Job, JobStatus
 from dkronpy.model.notification import Problem
+from dkronpy.model.units import SECOND
 from tests.conftest import FULL
 from tests.simulation.test_scheduling import owed, run
 from tests.simulation.world import World

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.job import Concurrency, Job
+from dkronpy.model.units import SECOND
 from tests.simulation.world import World
 
 

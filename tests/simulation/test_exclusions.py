@@ -7,9 +7,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from dkronpy.model.calendar import Blackout, Calendar
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Reason, State
 from dkronpy.model.job import Catchup, CatchupPolicy, Job, ScheduleEntry
+from dkronpy.model.units import SECOND
 from dkronpy.planning.exclusions import Exclusions
 from dkronpy.planning.fires import compiled, next_fire
 from tests.simulation.world import World

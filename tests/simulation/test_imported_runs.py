@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.job import Job, JobStatus
 from dkronpy.model.records import ImportedRuns
+from dkronpy.model.units import SECOND
 from dkronpy.planning.counters import uncounted
-from dkronpy.planning.environment import automatic
-from dkronpy.planning.imported_runs import AT_ONCE, requests
+from dkronpy.planning.targeting import automatic
+from dkronpy.planning.triggers import AT_ONCE, requests
 from tests.simulation.world import World
 
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Reason, State
 from dkronpy.model.job import Job, Retry, RetryTarget
 from dkronpy.model.notification import Alarm
 from dkronpy.model.order import Ended
 from dkronpy.model.parameter import Parameter
+from dkronpy.model.units import SECOND
 from dkronpy.planning.plan import plan
 from dkronpy.planning.run import MAX_EXECUTIONS
 from tests.simulation.world import SimulatedNode, World

@@ -7,10 +7,10 @@ from collections import Counter
 
 import pytest
 
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Execution, Reason, State
 from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Job, JobStatus, Retry, RetryTarget
 from dkronpy.model.member import Member, MemberStatus
+from dkronpy.model.units import SECOND
 from dkronpy.planning.board import Board
 from dkronpy.planning.missing_nodes import MAX_AWAITING
 from dkronpy.planning.step import Step

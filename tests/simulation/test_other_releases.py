@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-from dkronpy.model.duration import SECOND
 from dkronpy.model.job import Job
+from dkronpy.model.units import SECOND
 from tests.simulation.world import World
 
 

@@ -8,9 +8,9 @@ from collections import Counter
 import msgspec
 import pytest
 
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.job import Concurrency, Job
+from dkronpy.model.units import SECOND
 from dkronpy.planning.queued import NEWEST_ONLY
 from tests.conftest import FULL
 from tests.simulation.test_scheduling import check, quiet, run

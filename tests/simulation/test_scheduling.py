@@ -7,9 +7,9 @@ from collections import Counter, defaultdict
 import msgspec
 import pytest
 
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Edit, Job, JobState, JobStatus, Retry
+from dkronpy.model.units import SECOND
 from dkronpy.planning.fires import compiled, next_fire
 from tests.conftest import FULL
 from tests.simulation.world import World

@@ -10,10 +10,10 @@ import msgspec
 import pytest
 
 from dkronpy.model.calendar import Calendar
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Execution, Origin, Reason, State, Trigger
 from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Job, ScheduleEntry
 from dkronpy.model.parameter import Parameter
+from dkronpy.model.units import SECOND
 from dkronpy.planning.step import Step
 from tests.conftest import FULL
 from tests.simulation.test_scheduling import quiet, run

@@ -6,9 +6,9 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from dkronpy.model.calendar import Blackout, Calendar
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import State
 from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Hash, Job, Retry, RetryTarget, ScheduleEntry
+from dkronpy.model.units import SECOND
 from tests.simulation.world import World
 
 NAMES = ["a", "b", "c", "a-b"]

@@ -14,17 +14,15 @@ import msgspec
 from dkronpy.catalog.keys import Keys
 from dkronpy.history.rules import deleted, keeps
 from dkronpy.leader.commit import operations_of
-from dkronpy.model.backfill import Backfill
 from dkronpy.model.calendar import Calendar, CalendarRecord, CalendarRevision
 from dkronpy.model.channel import Channel
 from dkronpy.model.execution import Execution, State
-from dkronpy.model.host_report import HostReport
+from dkronpy.model.external_runs import HostReport
 from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.member import EXECUTORS, Member
 from dkronpy.model.notification import Alarm, Notification
-from dkronpy.model.order import Ended, ExecutionStatus, Key, Started
-from dkronpy.model.records import Cursor, ImportedRuns, Pause, RunRecord, TriggerRecord
-from dkronpy.model.session import Inventory
+from dkronpy.model.order import Ended, ExecutionStatus, Inventory, Key, Started
+from dkronpy.model.records import Backfill, Cursor, ImportedRuns, Pause, RunRecord, TriggerRecord
 from dkronpy.planning.board import Board, Snapshot
 from dkronpy.planning.clock_correction import (
     adopted_definitions,

@@ -19,29 +19,23 @@ import uvloop
 from aiohttp import web
 
 from dkronpy.api.app import build
+from dkronpy.api.context import Services
 from dkronpy.api.definitions import checked_job
 from dkronpy.api.job_json import JobJson
-from dkronpy.api.services import Services
-from dkronpy.catalog.acts import Acts, Archive, unarchived
-from dkronpy.catalog.archived_store import ArchivedStore
-from dkronpy.catalog.backfills import Backfills
+from dkronpy.catalog.accounts import Roles, Sessions, Tokens
+from dkronpy.catalog.acts import Acts, Archive, ArchivedStore, unarchived
 from dkronpy.catalog.calendars import Calendars
 from dkronpy.catalog.channels import Channels
 from dkronpy.catalog.concurrency_groups import ConcurrencyGroups
 from dkronpy.catalog.controls import Controls
+from dkronpy.catalog.external_runs import Pings, Records
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.links import Links
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.output_feed import OutputFeed
-from dkronpy.catalog.pings import Pings
-from dkronpy.catalog.records import Records
-from dkronpy.catalog.requests import Requests
-from dkronpy.catalog.roles import Roles
-from dkronpy.catalog.sealing import Sealing
-from dkronpy.catalog.secrets import Secrets
-from dkronpy.catalog.sessions import Sessions
-from dkronpy.catalog.tokens import Tokens
+from dkronpy.catalog.requests import Backfills, Requests
+from dkronpy.catalog.secrets import Sealing, Secrets
 from dkronpy.config import Settings
 from dkronpy.gossip.gossip import KeyReport
 from dkronpy.history.contract import History
@@ -51,9 +45,8 @@ from dkronpy.model.execution import Execution, OutputChunk, State
 from dkronpy.model.job import JobState
 from dkronpy.model.member import Member, Peer, PeerState
 from dkronpy.model.notification import Notification
-from dkronpy.model.records import RunRecord
-from dkronpy.model.source import SourceReport
-from dkronpy.notify.errors import NotSent
+from dkronpy.model.records import RunRecord, SourceReport
+from dkronpy.notify.http import NotSent
 from dkronpy.store.contract import Delete, Operation, Put, Store
 from dkronpy.store.embedded.store import SqliteStore
 from tests.support.memory_history import MemoryHistory

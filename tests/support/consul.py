@@ -18,7 +18,7 @@ from aiohttp import ClientSession, web
 
 from dkronpy.store.consul import log as consul_log
 from dkronpy.store.consul.store import ConsulStore
-from dkronpy.store.options import StoreAccess
+from dkronpy.store.contract import StoreAccess
 from tests.support.forked import ROOT
 from tests.support.processes import HOST, free_port
 from tests.support.servers import CALM, StoreServer

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 
+from dkronpy.gossip.codec.framing import PushPull, compressed, make_compound, make_packet, make_stream
 from dkronpy.gossip.codec.messages import (
     Ack,
     Address,
@@ -17,7 +18,6 @@ from dkronpy.gossip.codec.messages import (
     User,
     encode_message,
 )
-from dkronpy.gossip.codec.packet import compressed, make_compound, make_packet
 from dkronpy.gossip.codec.serf_messages import (
     JoinIntent,
     LeaveIntent,
@@ -28,7 +28,6 @@ from dkronpy.gossip.codec.serf_messages import (
     encode_relay,
     encode_serf,
 )
-from dkronpy.gossip.codec.stream import PushPull, make_stream
 
 _NODES = [PushPullNode(f"n{i}", b"\x7f\0\0\1", 8946, b"\xff\x80", i, i % 4, b"\1\5\2\2\5\4") for i in range(3)]
 _SINGLE = [

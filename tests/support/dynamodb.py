@@ -13,8 +13,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from dkronpy.store.contract import StoreAccess
 from dkronpy.store.dynamodb.store import DynamoDbStore
-from dkronpy.store.options import StoreAccess
 from tests.support.processes import HOST
 from tests.support.servers import CALM, StoreServer
 

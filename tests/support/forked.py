@@ -27,7 +27,7 @@ from typing import IO, Any, TypeAlias
 from setproctitle import setproctitle
 
 from dkronpy.node import runner_client
-from dkronpy.runner.connection import RunnerError
+from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.shell import inherited
 
 ROOT = Path(__file__).resolve().parents[2]

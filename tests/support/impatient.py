@@ -8,7 +8,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import Final
 
-from dkronpy.agent.watchdog import alarm_keeper, faults, heartbeat, overdue_fires, standstill, watchdog
+from dkronpy.agent.watchdog import alarms, standstill, watchdog
 from dkronpy.cli.main import main
 from dkronpy.leader import leader
 from dkronpy.planning.board import Board
@@ -18,12 +18,16 @@ from tests.support.held_back import hold_back
 LASTING: Final = 10.0
 """Seconds after which a standstill is reported. A change of leader takes less, too."""
 WAITS: Final[dict[ModuleType, dict[str, float]]] = {
-    alarm_keeper: {"OVER": 2.0},
-    faults: {"LASTING": 3.0, "HISTORY_AWAY": 3.0},
-    heartbeat: {"INTERVAL": 0.5, "SOON": 0.1},
-    overdue_fires: {"LATE": 5_000_000_000},
+    alarms: {"OVER": 2.0, "LASTING": 3.0, "HISTORY_AWAY": 3.0},
     standstill: {"LASTING": LASTING, "OBJECTION": 5.0, "TAKE_OVER": 60.0, "AGAIN": 2.0, "OVER": 2.0},
-    watchdog: {"INTERVAL": 0.5, "IDLE": 3.0, "CALLED": 15.0, "LATE": 5_000_000_000},
+    watchdog: {
+        "HEARTBEAT_INTERVAL": 0.5,
+        "SOON": 0.1,
+        "INTERVAL": 0.5,
+        "IDLE": 3.0,
+        "CALLED": 15.0,
+        "LATE": 5_000_000_000,
+    },
 }
 
 

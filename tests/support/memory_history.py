@@ -6,10 +6,12 @@ from collections import Counter
 from datetime import date, timedelta
 from typing import TYPE_CHECKING
 
-from dkronpy.history.acts import ActQuery, Acts, Found
 from dkronpy.history.contract import (
     NONE_OWN,
+    ActQuery,
+    Acts,
     DayCount,
+    Found,
     History,
     HistoryError,
     Output,
@@ -17,8 +19,9 @@ from dkronpy.history.contract import (
     Query,
     Retention,
     Slice,
+    decode_cursor,
+    encode_cursor,
 )
-from dkronpy.history.cursor import decode_cursor, encode_cursor
 from dkronpy.history.rules import covers, deleted, excess, merged, outcome, replaces
 
 if TYPE_CHECKING:

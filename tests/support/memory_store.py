@@ -6,7 +6,6 @@ import asyncio
 from enum import Enum
 from typing import TYPE_CHECKING
 
-from dkronpy.store.change_feed import ChangeFeed
 from dkronpy.store.contract import (
     Compacted,
     Conflict,
@@ -20,6 +19,7 @@ from dkronpy.store.contract import (
     Unavailable,
     check_size,
 )
+from dkronpy.store.watches import ChangeFeed
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Sequence

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from dkronpy.catalog.mirror import Held
-from dkronpy.catalog.sealed_records import Unusable
+from dkronpy.catalog.secrets import Unusable
 from dkronpy.config import Settings
 from dkronpy.model.channel import Channel
 from dkronpy.model.execution import Execution, OutputChunk, State

@@ -14,8 +14,8 @@ from typing import Any
 import yaml
 
 import dkronpy.client
-from dkronpy.cli.command_grammar import grammar
 from dkronpy.cli.commands import build_parser
+from dkronpy.cli.completion_scripts import grammar
 from dkronpy.config.settings import KEYS
 
 _METHODS = {"get", "post", "put", "patch", "delete"}

@@ -9,7 +9,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import ClassVar
 
-from dkronpy.store.options import StoreAccess
+from dkronpy.store.contract import StoreAccess
 from dkronpy.store.redis.machines import parsed
 from dkronpy.store.redis.store import RedisStore
 from tests.support.processes import HOST, free_port, until

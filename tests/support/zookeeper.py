@@ -10,7 +10,7 @@ from typing import Any, ClassVar
 
 from kazoo.client import KazooClient
 
-from dkronpy.store.options import StoreAccess
+from dkronpy.store.contract import StoreAccess
 from dkronpy.store.zookeeper.store import ZooKeeperStore
 from dkronpy.store.zookeeper.tree import KEYS, LOG, ROOT, SHARDS, TURN
 from tests.support.processes import HOST, free_port

@@ -15,10 +15,10 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.catalog.alarms import Alarms
+from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.mirror import Mirror
-from dkronpy.model.duration import SECOND
 from dkronpy.model.notification import Alarm, Notification, Outage, Problem, Subject
+from dkronpy.model.units import SECOND
 from dkronpy.store.contract import StoreError
 
 log = logging.getLogger(__name__)

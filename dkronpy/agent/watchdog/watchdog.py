@@ -1,17 +1,23 @@
-"""The watchdog of a server: notices when the cluster can't schedule, and sees to it that people are told."""
+"""The watchdog of a server, and its two probes: overdue fires, and the heartbeat."""
 
 from __future__ import annotations
 
 import asyncio
+import logging
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
+from urllib.parse import urlsplit
 
-from dkronpy.agent.health import Faults
-from dkronpy.agent.watchdog.alarm_keeper import AlarmKeeper, Fault
-from dkronpy.agent.watchdog.faults import (
+from aiohttp import ClientError, ClientSession, ClientTimeout
+
+from dkronpy import __version__
+from dkronpy.agent.status import Faults
+from dkronpy.agent.watchdog.alarms import (
     OF_LEADER,
+    AlarmKeeper,
+    Fault,
     cluster_faults,
     cut_off,
     failing_channels,
@@ -19,18 +25,175 @@ from dkronpy.agent.watchdog.faults import (
     overdue_fires,
     server_faults,
 )
-from dkronpy.agent.watchdog.heartbeat import call_monitor
-from dkronpy.agent.watchdog.overdue_fires import LATE, OverdueFires
 from dkronpy.agent.watchdog.standstill import Standstill, StandstillReporter
-from dkronpy.catalog.alarms import Alarms
-from dkronpy.catalog.mirror import Mirror
+from dkronpy.catalog.controls import Alarms
+from dkronpy.catalog.mirror import Held, Mirror
 from dkronpy.config import Settings
-from dkronpy.history.contract import History
+from dkronpy.history.contract import History, HistoryError, Query
 from dkronpy.leader.notifier import Send
 from dkronpy.metrics import Metrics
-from dkronpy.model.duration import SECOND
+from dkronpy.model.job import Job, JobState
 from dkronpy.model.member import Member
+from dkronpy.model.records import Cursor
+from dkronpy.model.units import SECOND
+from dkronpy.planning.backlog import is_decided
+from dkronpy.planning.exclusions import Exclusions, among, early_fires
+from dkronpy.planning.fires import next_fire, readable_schedule
 from dkronpy.tasks import needed
+
+log = logging.getLogger(__name__)
+
+# ---- Calls an outside monitor while the cluster schedules. When the calls stop, the monitor raises the alarm, even if
+# all servers are dead.
+
+HEARTBEAT_INTERVAL: Final = 60.0
+"""Seconds between two calls."""
+SOON: Final = 1.0
+"""Seconds between two checks of whether to begin."""
+HEARTBEAT_TIMEOUT: Final = 20.0
+"""Seconds that the monitor has to answer."""
+
+
+async def call_monitor(url: str, schedules: Callable[[], bool]) -> None:
+    """Call the URL each minute while the cluster `schedules`, until cancelled. A new leader begins at once. The URL is
+    secret, so the log only names its host."""
+    host = urlsplit(url).hostname
+    failing = False
+    async with ClientSession(
+        timeout=ClientTimeout(total=HEARTBEAT_TIMEOUT), headers={"User-Agent": f"dkron/{__version__}"}
+    ) as session:
+        while True:
+            if not schedules():
+                await asyncio.sleep(SOON)
+                continue
+            started = asyncio.get_running_loop().time()
+            problem = await _call(session, url)
+            if problem is not None and not failing:
+                log.warning("the monitor at %s can't be called (heartbeat-url): %s", host, problem)
+            elif problem is None and failing:
+                log.info("the monitor at %s can be called again", host)
+            failing = problem is not None
+            await asyncio.sleep(max(started + HEARTBEAT_INTERVAL - asyncio.get_running_loop().time(), 0))
+
+
+async def _call(session: ClientSession, url: str) -> str | None:
+    """Return why the call failed, without the URL, or None."""
+    try:
+        async with session.get(url) as answer:
+            return None if answer.status < 400 else f"it answers with status {answer.status}"
+    except TimeoutError:
+        return f"it does not answer within {HEARTBEAT_TIMEOUT:.0f} s"
+    except OSError as error:
+        return str(error)  # names at most the host
+    except ClientError as error:
+        return type(error).__name__
+
+
+# ---- Finds fires that the leader should have decided, but has not.
+#
+# A follower has no board and no timeline. Each second it looks at a few jobs, and for each one at a fire that must have
+# an outcome by now. With 100,000 jobs it takes half an hour until each job has had its turn. But a leader that decides
+# nothing at all is noticed within a minute, because then many jobs have an overdue fire.
+
+LATE: Final = 120 * SECOND
+"""How long (ns) the leader may take to decide a fire."""
+SHARE: Final = 0.002
+"""Seconds of processor time that a check may take."""
+MOST: Final = 100
+"""How many overdue fires are enough to know."""
+HISTORY_TIMEOUT: Final = 10.0
+"""Seconds that the history has to answer."""
+
+
+class OverdueFires:
+    """Call `check` each second while another server leads, and `restart` while none does. `now` returns the cluster's
+    time in ns."""
+
+    def __init__(self, mirror: Mirror, history: History, now: Callable[[], int]) -> None:
+        self._mirror = mirror
+        self._history = history
+        self._now = now
+        self.found: dict[str, int] = {}
+        """The jobs with an overdue fire, and its time (ns)."""
+        self._exclusions = Exclusions()
+        self.restart()
+
+    def restart(self) -> None:
+        """Forget what was found. Only fires from now on count."""
+        self.found.clear()
+        self._jobs: Iterator[str] = iter(())
+        """The jobs that are still to be checked in this round."""
+        self._begun = self._after = self._now()
+        """When (ns) this round began, and the time after which it checks fires."""
+
+    async def check(self) -> None:
+        """Check the fires that were found earlier, then the next jobs."""
+        now = self._now()
+        for name, fire in [*self.found.items()]:
+            held = self._mirror.jobs.get(name)
+            if held is None or held.value.since >= fire or self._is_decided(held.value, fire) is True:
+                del self.found[name]
+        begun = time.perf_counter()
+        while len(self.found) < MOST and time.perf_counter() - begun < SHARE:
+            name = next(self._jobs, None)
+            if name is None:
+                self._after, self._begun = max(self._after, self._begun - LATE), now
+                self._jobs = iter([*self._mirror.jobs])
+                self._exclusions = Exclusions({name: held.value for name, held in self._mirror.calendars.items()})
+                return
+            held = self._mirror.jobs.get(name)
+            fire = None if held is None else self._due(held, now - LATE)
+            if held is None or fire is None:
+                continue
+            decided = self._is_decided(held.value, fire)
+            if decided is None:
+                if not await self._is_recorded(name, fire):
+                    self.found[name] = fire
+                return  # at most one query each time
+            if not decided:
+                self.found[name] = fire
+
+    def _due(self, held: Held[Job], until: int) -> int | None:
+        """Return the job's first fire of this round that is due by `until`, if there is one."""
+        job, after = held.value, max(self._after, held.value.since)
+        if after >= until or (schedule := readable_schedule(job)) is None:
+            return None
+        fire = next_fire(job, schedule, after)
+        return fire if fire is not None and fire <= until else None
+
+    def _is_decided(self, job: Job, fire: int) -> bool | None:
+        """Return whether the leader has decided a fire; None if only the history can tell."""
+        mirror = self._mirror
+        state = held.value if (held := mirror.states.get(job.name)) is not None else JobState()
+        cursor = mirror.cursor.value if mirror.cursor is not None else Cursor(0)
+        if state.spent or any(sweep.start <= fire <= sweep.to for sweep in cursor.sweeps):
+            return True  # the leader knows it, and decides it after the newer ones
+        if not is_decided(cursor, state, job, fire):
+            return False
+        marks = [mark.fire for mark in (state.last_good, state.last_bad) if mark is not None]
+        newest = max(state.last_missed or 0, state.figures.origin, *marks, 0)
+        pause = mirror.pause
+        known = (
+            newest >= fire
+            or job.name in mirror.executions
+            or among(early_fires(state), fire)
+            or (pause is not None and pause.value.covers(fire))
+            or self._exclusions.at(job, fire) is not None
+        )
+        return True if known else None
+
+    async def _is_recorded(self, name: str, fire: int) -> bool:
+        """Return whether the history has a record of this fire, or of a later one. Assume so if it does not answer."""
+        try:
+            async with asyncio.timeout(HISTORY_TIMEOUT):
+                found = await self._history.query(Query(job=name), limit=1)
+        except (HistoryError, TimeoutError) as error:
+            log.debug("can't check a fire: %s", error or "the history does not answer", extra={"job": name})
+            return True
+        return any(max(execution.group, execution.last) >= fire for execution in found.executions)
+
+
+# ---- The watchdog of a server: notices when the cluster can't schedule, and sees to it that people are told.
 
 INTERVAL: Final = 5.0
 """Seconds between two checks for faults."""

@@ -1,4 +1,4 @@
-"""Who has signed in: by the cookie of a session, or by the header of a proxy that the settings trust."""
+"""The people who have signed in, and their cookies."""
 
 from __future__ import annotations
 
@@ -6,14 +6,48 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import Final
+from urllib.parse import urlsplit
 
 from aiohttp import web
 
-from dkronpy.api.errors import Problem
+from dkronpy.api.answers import Problem
 from dkronpy.api.requests import sender
-from dkronpy.catalog.sessions import Sessions
+from dkronpy.catalog.accounts import Sessions
 from dkronpy.config import Settings
 from dkronpy.model.access import fits
+
+# ---- Where browsers reach this server, and the cookies that they keep for it.
+
+_SCHEMES: Final = ("http", "https")
+
+
+def base_url(request: web.Request, settings: Settings) -> str:
+    """Return the address before `/v1` and `/ui`: `public-url`, or else what the browser has asked for."""
+    if settings.public_url:
+        return settings.public_url
+    forwarded = request.headers.get("X-Forwarded-Proto", "")
+    return f"{forwarded if forwarded in _SCHEMES else request.scheme}://{request.host}"
+
+
+def set_cookie(response: web.Response, base: str, name: str, value: str, seconds: int) -> None:
+    """Let the browser send a cookie to the API, and only there. Scripts can't read it, and pages of other sites can't
+    send it with a request that changes something."""
+    response.set_cookie(
+        name,
+        value,
+        max_age=seconds,
+        path=f"{urlsplit(base).path}/v1",
+        secure=base.startswith("https:"),
+        httponly=True,
+        samesite="Lax",
+    )
+
+
+def drop_cookie(response: web.Response, base: str, name: str) -> None:
+    set_cookie(response, base, name, "", 0)
+
+
+# ---- Who has signed in: by the cookie of a session, or by the header of a proxy that the settings trust.
 
 COOKIE: Final = "dkron_session"
 PERSON: Final = "user:"

@@ -14,17 +14,14 @@ import msgspec
 from aiohttp import web
 
 from dkronpy.api.access import by, caller, needs
-from dkronpy.api.answers import answer
+from dkronpy.api.answers import Problem, answer
 from dkronpy.api.context import Context
-from dkronpy.api.errors import Problem
-from dkronpy.api.sign_in.calls import ProviderDown, ProviderError
-from dkronpy.api.sign_in.people import COOKIE, address_of, checked_name
-from dkronpy.api.sign_in.place import base_url, drop_cookie, set_cookie
-from dkronpy.api.sign_in.provider import Attempt, Provider, Statement
+from dkronpy.api.sign_in.people import COOKIE, address_of, base_url, checked_name, drop_cookie, set_cookie
+from dkronpy.api.sign_in.provider import Attempt, Provider, ProviderDown, ProviderError, Statement
 from dkronpy.config import Settings
 from dkronpy.model.access import Need
-from dkronpy.model.duration import SECOND
-from dkronpy.model.web_session import WebSession
+from dkronpy.model.credentials import WebSession
+from dkronpy.model.units import SECOND
 
 log = logging.getLogger(__name__)
 

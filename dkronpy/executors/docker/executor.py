@@ -1,4 +1,4 @@
-"""Runs a container and follows it to its end."""
+"""Runs containers."""
 
 from __future__ import annotations
 
@@ -6,20 +6,148 @@ import asyncio
 import math
 import os
 import re
+import sys
 from contextlib import suppress
 from typing import Any, Final
 
 import aiohttp
+import msgspec
 
 from dkronpy.executors.contract import Context, Executor, Failed
-from dkronpy.executors.docker import address
-from dkronpy.executors.docker.engine import AwayError, Engine, EngineError
+from dkronpy.executors.docker.engine import AwayError, Engine, EngineError, explained
 from dkronpy.executors.docker.images import provide
-from dkronpy.executors.docker.left_behind import labels, remove, remove_left_behind
-from dkronpy.executors.docker.options import DockerOptions, container
-from dkronpy.executors.docker.output import copy
-from dkronpy.executors.docker.refusals import explained
-from dkronpy.model.size import format_size
+from dkronpy.executors.docker.options import DockerOptions, container, find_address
+from dkronpy.executors.owner import is_gone, this_run
+from dkronpy.model.units import format_size
+
+# ---- The output of a container, as the engine sends it.
+
+_HEADER: Final = 8
+"""The bytes before each piece of output: which stream it is from, and in the last four its size."""
+_MANY: Final = 8 << 20
+"""The container is paused if more bytes of its output wait in memory."""
+_MOST: Final = 32 << 20
+"""No more is read then, because the engine can't pause."""
+
+
+class Frames:
+    """Takes the output out of the frames in which the engine wraps it. The data may be cut anywhere."""
+
+    def __init__(self) -> None:
+        self._header = b""
+        self._left = 0
+        """The bytes of the current frame that are still to come."""
+
+    def feed(self, data: bytes) -> bytes:
+        """Return the output in the next piece of data."""
+        found: list[bytes] = []
+        at = 0
+        while at < len(data):
+            if not self._left:
+                more = data[at : at + _HEADER - len(self._header)]
+                self._header += more
+                at += len(more)
+                if len(self._header) == _HEADER:
+                    self._left, self._header = int.from_bytes(self._header[4:]), b""
+                continue
+            found.append(data[at : at + self._left])
+            at += len(found[-1])
+            self._left -= len(found[-1])
+        return b"".join(found)
+
+
+class Writer:
+    """Writes to this process's output in the background: that may block, and the run must still be able to end."""
+
+    def __init__(self) -> None:
+        self._waiting = bytearray()
+        self._task: asyncio.Task[None] | None = None
+
+    @property
+    def waiting(self) -> int:
+        """The bytes that nobody has begun to take."""
+        return len(self._waiting)
+
+    def write(self, data: bytes) -> None:
+        self._waiting += data
+        if self._task is None or self._task.done():
+            self._task = asyncio.create_task(self._write(), name="write")
+
+    async def written(self) -> None:
+        """Wait until everything is written."""
+        if self._task is not None:
+            await asyncio.shield(self._task)
+
+    async def _write(self) -> None:
+        while self._waiting:
+            data, self._waiting = self._waiting, bytearray()
+            await asyncio.to_thread(_write, data)
+
+
+def _write(data: bytearray) -> None:
+    sys.stdout.buffer.write(data)
+    sys.stdout.buffer.flush()
+
+
+async def copy(output: aiohttp.ClientResponse, engine: Engine, path: str, *, framed: bool) -> None:
+    """Write the output of the container with this path in the API to this process's, until it ends.
+
+    If nobody takes the output, the container is paused. To read no further would not do: an engine drops what is unread
+    2 s after the container's end."""
+    frames, writer = Frames(), Writer()
+    held: asyncio.Task[None] | None = None
+    async for data in output.content.iter_any():
+        writer.write(frames.feed(data) if framed else data)
+        if writer.waiting > _MANY and (held is None or held.done()):
+            held = asyncio.create_task(_hold(engine, path, writer), name="hold")
+        if writer.waiting > _MOST:
+            await writer.written()
+    await writer.written()
+    if held is not None:
+        await held
+
+
+async def _hold(engine: Engine, path: str, writer: Writer) -> None:
+    """Pause a container until its output is written."""
+    try:
+        await engine.call("POST", f"{path}/pause")
+    except EngineError:  # it has ended, or the engine can't pause
+        await writer.written()
+        return
+    await writer.written()
+    await engine.insist("POST", f"{path}/unpause")
+
+
+# ---- Removes containers whose runs ended without doing so: their processes were killed, or the machine was restarted.
+#
+# Labels say whose a container is.
+
+_SPOOL: Final = "dkron.spool"
+_MARK: Final = "dkron.mark"
+
+
+def labels(context: Context) -> dict[str, str]:
+    """Return the labels of a run's container."""
+    owner = this_run()
+    named = {"dkron.job": context.job, "dkron.run": context.run_id, "dkron.node": context.node}
+    return {**named, _SPOOL: owner.spool, _MARK: owner.mark}
+
+
+async def remove_left_behind(engine: Engine) -> None:
+    """Remove what earlier runs of this node have left. Raises EngineError."""
+    filters = msgspec.json.encode({"label": [f"{_SPOOL}={this_run().spool}"]}).decode()
+    found = await engine.call("GET", "/containers/json", all="true", filters=filters)
+    left = [item["Id"] for item in found if is_gone(item["Labels"][_MARK])]
+    await asyncio.gather(*(remove(engine, f"/containers/{container}") for container in left))
+
+
+async def remove(engine: Engine, path: str) -> None:
+    """Remove the container with this path in the API, even if it runs. If that fails, a later run tries again."""
+    with suppress(EngineError):
+        await engine.call("DELETE", path, force="true", v="true")
+
+
+# ---- Runs a container and follows it to its end.
 
 _AWAY: Final = 300
 """How long, in seconds, an engine may take to restart while a container runs."""
@@ -42,14 +170,14 @@ class Docker(Executor[DockerOptions]):
     @classmethod
     def missing(cls) -> str:
         try:
-            address.find("", os.environ)
+            find_address("", os.environ)
         except ValueError as error:
             return str(error)
         return ""
 
     async def run(self) -> int | None:
         try:
-            async with Engine(address.find(self.options.host, os.environ)) as engine:
+            async with Engine(find_address(self.options.host, os.environ)) as engine:
                 await remove_left_behind(engine)
                 await provide(engine, self.options)
                 return await self._run(engine)

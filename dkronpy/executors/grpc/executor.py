@@ -6,7 +6,7 @@ import os
 
 from dkronpy.executors.contract import Failed, missing_package
 from dkronpy.executors.grpc.options import URL, GrpcOptions
-from dkronpy.executors.request import Request
+from dkronpy.executors.publisher import Request
 
 
 class Grpc(Request[GrpcOptions]):

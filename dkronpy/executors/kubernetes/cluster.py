@@ -12,7 +12,7 @@ from typing import Any, Final, Self
 import aiohttp
 import msgspec
 
-from dkronpy.executors.kubernetes.account import Account
+from dkronpy.executors.kubernetes.options import Account
 from dkronpy.tls.outgoing import Files, renewed_context
 
 _SILENCE: Final = 330

@@ -6,8 +6,7 @@ import os
 from typing import TYPE_CHECKING
 
 from dkronpy.executors.contract import Context, Executor
-from dkronpy.executors.kubernetes.account import Account
-from dkronpy.executors.kubernetes.options import KubernetesOptions
+from dkronpy.executors.kubernetes.options import Account, KubernetesOptions
 
 if TYPE_CHECKING:
     from dkronpy.executors.kubernetes.running import Running

@@ -1,9 +1,20 @@
-"""What a pod's status means for the run."""
+"""A pod's status and output."""
 
 from __future__ import annotations
 
+import asyncio
+import math
+import re
+import sys
+import time
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
+
+from dkronpy.executors.kubernetes.cluster import MISSING, ApiError, Cluster, read_lines
+from dkronpy.model.times import parse_rfc3339, rfc3339
+from dkronpy.model.units import SECOND
+
+# ---- What a pod's status means for the run.
 
 Object = Mapping[str, Any]
 _STARTING: Final = frozenset(("", "ContainerCreating", "PodInitializing"))
@@ -105,3 +116,107 @@ def _specified(pod: Object) -> Iterator[Object]:
 def _said(status: Object) -> str:
     """Return the reason and the message of a status or condition."""
     return ": ".join(filter(None, (status.get("reason"), (status.get("message") or "").strip())))
+
+
+# ---- Copies the output of a container: live, whole lines, and each of them once, however often the connection breaks.
+
+_FORBIDDEN: Final = 403
+_PAUSE: Final = 0.2
+"""Seconds before the log is read on."""
+_PATIENCE: Final = 30
+"""How long, in seconds, the rest of the output may take to come once the container has ended."""
+_TIME: Final = re.compile(rb"\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)")
+
+
+class Position:
+    """How far a log has been read. Each of its lines begins with its time."""
+
+    def __init__(self) -> None:
+        self._last = b""
+        """The time of the last line."""
+        self._same = 0
+        """How many lines with this time have been read."""
+        self._repeated = 0
+        """How many of them are still to come again; 0 once all lines are new."""
+
+    def again(self) -> dict[str, str]:
+        """Return which part of the log to read next. It begins with lines that have been read: the API only takes whole
+        seconds."""
+        self._repeated = self._same
+        return {"sinceTime": rfc3339(_ns(self._last) // SECOND * SECOND)} if self._last else {}
+
+    def new(self, line: bytes) -> bytes | None:
+        """Return the text of a line, None if it has been read."""
+        moment, _, text = line.partition(b" ")
+        if not _TIME.fullmatch(moment):
+            return line  # a message of the node about the log
+        if self._repeated:
+            if moment == self._last:
+                self._repeated -= 1
+                return None
+            if _ns(moment) < _ns(self._last):
+                return None
+            self._repeated = 0
+        self._same = self._same + 1 if moment == self._last else 1
+        self._last = moment
+        return text
+
+
+class Log:
+    """The log of one container. `prefix` goes before each line."""
+
+    def __init__(self, cluster: Cluster, pod: str, container: str, prefix: str) -> None:
+        self._cluster = cluster
+        self._path = f"{pod}/log"
+        self._container = container
+        self._prefix = prefix.encode()
+        self._position = Position()
+        self.complete = asyncio.Event()
+        """Set when the container has ended, so that its log does not grow any more."""
+
+    async def copy(self) -> None:
+        """Copy the log until it is complete."""
+        limit, broken, rest = math.inf, False, b""
+        while True:
+            complete = self.complete.is_set()
+            if complete:
+                limit = min(limit, time.monotonic() + _PATIENCE)
+            try:
+                rest = await self._read()
+                broken = False
+            except ApiError as error:
+                if error.status == _FORBIDDEN:
+                    raise
+                if error.status != MISSING or broken:  # else the pod went right after its end
+                    broken = True
+                    if complete and (not error.passing or time.monotonic() > limit):
+                        print(f"dkron: the rest of the output of container {self._container} is lost: {error}")
+                        return
+            if complete and not broken:
+                await self._write([rest + b"\n" if rest and self._prefix else rest])
+                return
+            await asyncio.sleep(_PAUSE)
+
+    async def _read(self) -> bytes:
+        """Copy what is new, until the connection ends. Return the line that has no end yet. Raises ApiError."""
+        query = {"container": self._container, "follow": "true", "timestamps": "true", **self._position.again()}
+        async with await self._cluster.open("GET", self._path, **query) as response:
+            async for lines in read_lines(response):
+                if lines[-1][-1:] != b"\n":
+                    return lines[-1]
+                await self._write(lines)
+        return b""
+
+    async def _write(self, lines: list[bytes]) -> None:
+        new = [self._prefix + text for line in lines if line and (text := self._position.new(line)) is not None]
+        if new:
+            await asyncio.to_thread(_write, b"".join(new))  # it may block: then the run can still be ended
+
+
+def _write(data: bytes) -> None:
+    sys.stdout.buffer.write(data)
+    sys.stdout.buffer.flush()
+
+
+def _ns(moment: bytes) -> int:
+    return parse_rfc3339(moment.decode())

@@ -1,21 +1,43 @@
-"""Creates the Job of a run, and deletes it when the run ends."""
+"""Creates and deletes the Job of a run."""
 
 from __future__ import annotations
 
 import os
 import secrets
+from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
 from typing import Final
 
 from dkronpy.executors.contract import Context, Failed
-from dkronpy.executors.kubernetes.account import Account
 from dkronpy.executors.kubernetes.cluster import ApiError, Cluster
-from dkronpy.executors.kubernetes.following import Following
-from dkronpy.executors.kubernetes.left_behind import delete_left_behind, labels
-from dkronpy.executors.kubernetes.manifest import KEPT, deadline, from_image, manifest, new_name
-from dkronpy.executors.kubernetes.options import KubernetesOptions
-from dkronpy.executors.kubernetes.template import Object, Template, read_template
+from dkronpy.executors.kubernetes.following import KEPT, Following, deadline, from_image, manifest, new_name
+from dkronpy.executors.kubernetes.options import Account, KubernetesOptions, Object, Template, read_template
+from dkronpy.executors.owner import is_gone, this_run
+
+# ---- Deletes Jobs whose runs ended without doing so, because their processes were killed: perhaps with the agent's
+# pod.
+
+_SPOOL: Final = "dkronpy/spool"
+_MARK: Final = "dkronpy/mark"
+
+
+def labels() -> Mapping[str, str]:
+    """Return the labels that say whose a Job is."""
+    owner = this_run()
+    return {_SPOOL: owner.spool, _MARK: owner.mark}
+
+
+async def delete_left_behind(cluster: Cluster, jobs: str, patience: float) -> None:
+    """Delete what earlier runs of this node have left in a namespace. Raises ApiError."""
+    selector = f"{_SPOOL}={this_run().spool}"
+    found = await cluster.call("GET", jobs, patience=patience, labelSelector=selector, resourceVersion="0")
+    for job in found["items"]:
+        if is_gone(job["metadata"]["labels"][_MARK]):
+            await cluster.delete_job(f"{jobs}/{job['metadata']['name']}", patience)
+
+
+# ---- Creates the Job of a run, and deletes it when the run ends.
 
 _PATIENCE: Final = 30
 """How long, in seconds, the API server may be away when a Job is created."""

@@ -12,9 +12,8 @@ import asyncmy
 from asyncmy import errors
 from asyncmy.cursors import Cursor, SSCursor
 
-from dkronpy.executors.sql.answer import AT_ONCE, Changed, Execute, Row, Rows, failed
-from dkronpy.executors.sql.options import SqlOptions
-from dkronpy.history.mysql.connection import connect_options
+from dkronpy.executors.sql.executor import AT_ONCE, Changed, Execute, Row, Rows, SqlOptions, failed
+from dkronpy.history.mysql.history import connect_options
 
 
 @asynccontextmanager

@@ -10,8 +10,7 @@ from typing import Final
 import asyncpg
 from asyncpg.transaction import Transaction
 
-from dkronpy.executors.sql.answer import AT_ONCE, Changed, Execute, Row, Rows, failed
-from dkronpy.executors.sql.options import SqlOptions
+from dkronpy.executors.sql.executor import AT_ONCE, Changed, Execute, Row, Rows, SqlOptions, failed
 
 _PATIENCE: Final = 30
 """Seconds to connect, and to disconnect."""

@@ -10,8 +10,7 @@ from pathlib import Path
 from typing import Final, ParamSpec, TypeVar
 
 from dkronpy.executors.contract import Failed
-from dkronpy.executors.sql.answer import AT_ONCE, Changed, Execute, Row, Rows, failed
-from dkronpy.executors.sql.options import SqlOptions
+from dkronpy.executors.sql.executor import AT_ONCE, Changed, Execute, Row, Rows, SqlOptions, failed
 
 _BUSY: Final = 10
 """Seconds to wait for other writers."""

@@ -6,7 +6,7 @@ import re
 from typing import Annotated, Final, NamedTuple
 
 from dkronpy.executors.contract import ExecutorOptions
-from dkronpy.model.placeholder import secrets_in
+from dkronpy.model.environment import secrets_in
 
 _HOST: Final = re.compile(r"(?!-)[\w.:%-]+")
 

@@ -14,7 +14,7 @@ from typing import Final
 
 from dkronpy.gossip.codec.msgpack import CodecError
 from dkronpy.gossip.codec.records import Record, decode, encode
-from dkronpy.model.duration import SECOND
+from dkronpy.model.units import SECOND
 
 _DIMENSIONS: Final = 8
 _ERROR_MAX: Final = 1.5

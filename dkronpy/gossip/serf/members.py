@@ -1,23 +1,62 @@
-"""The cluster's members. Unlike SWIM, serf distinguishes leaving from failing, and remembers members for longer."""
+"""The members and their tags."""
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
 from dkronpy.gossip.codec.messages import Address, NodeState
+from dkronpy.gossip.codec.msgpack import CodecError, pack, unpack
 from dkronpy.gossip.codec.serf_messages import JoinIntent, LeaveIntent
-from dkronpy.gossip.context import Context
-from dkronpy.gossip.effects import MembersChanged
+from dkronpy.gossip.context import Context, MembersChanged
 from dkronpy.gossip.profile import Profile
 from dkronpy.gossip.serf.lamport import LamportClock
-from dkronpy.gossip.serf.tags import decode_tags
-from dkronpy.gossip.swim.nodes import Node
+from dkronpy.gossip.swim.nodes import MAX_META, Node
 from dkronpy.model.member import Member, MemberStatus
 
 log = logging.getLogger(__name__)
+
+# ---- Tags on the wire: 0xFF, followed by a map. Without the 0xFF it is only the role, as in serf's protocol 2.
+
+_MAGIC: Final = b"\xff"
+
+
+class TagsError(ValueError):
+    """The tags are too large."""
+
+
+def encode_tags(tags: Mapping[str, str]) -> bytes:
+    """Raises TagsError if they need more than MAX_META bytes."""
+    meta = _MAGIC + pack(dict(tags))
+    if len(meta) > MAX_META:
+        raise TagsError(
+            f"the node's tags need {len(meta)} bytes, {len(meta) - MAX_META} more than gossip can carry: "
+            "use fewer or shorter ones"
+        )
+    return meta
+
+
+def decode_tags(meta: bytes) -> dict[str, str]:
+    """Return the tags, or none if they can't be read."""
+    if not meta.startswith(_MAGIC):
+        return {"role": meta.decode(errors="replace")}
+    try:
+        tags, _ = unpack(meta, 1)
+    except CodecError as error:
+        log.warning("can't read a node's tags: %s", error)
+        return {}
+    if not isinstance(tags, dict):
+        return {}
+    return {
+        key.decode(errors="replace"): value.decode(errors="replace")
+        for key, value in tags.items()
+        if isinstance(value, bytes)
+    }
+
+
+# ---- The cluster's members. Unlike SWIM, serf distinguishes leaving from failing, and remembers members for longer.
 
 _MAX_INTENTS: Final = 1024
 """The most unknown members whose join or leave messages are remembered."""

@@ -20,13 +20,11 @@ from dkronpy.gossip.codec.serf_messages import (
     encode_relay,
     encode_serf,
 )
-from dkronpy.gossip.context import Context
-from dkronpy.gossip.effects import QueryAcked, QueryAnswered, QueryClosed
+from dkronpy.gossip.context import Context, QueryAcked, QueryAnswered, QueryClosed
 from dkronpy.gossip.profile import Profile
-from dkronpy.gossip.serf.lamport import LamportClock
+from dkronpy.gossip.serf.lamport import LamportClock, Recent
 from dkronpy.gossip.serf.members import Members
-from dkronpy.gossip.serf.recent import Recent
-from dkronpy.gossip.swim.broadcasts import Broadcasts
+from dkronpy.gossip.swim.outlet import Broadcasts
 from dkronpy.gossip.swim.swim import Swim
 from dkronpy.model.go_pattern import PatternError, found
 from dkronpy.model.member import MemberStatus

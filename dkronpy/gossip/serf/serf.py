@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.gossip.codec.keyring import Keyring
+from dkronpy.gossip.codec.framing import Keyring, PushPull
 from dkronpy.gossip.codec.messages import Address, Kind, Message, User
 from dkronpy.gossip.codec.serf_messages import (
     JoinIntent,
@@ -26,23 +26,16 @@ from dkronpy.gossip.codec.serf_messages import (
     decode_serf,
     encode_serf,
 )
-from dkronpy.gossip.codec.stream import PushPull
-from dkronpy.gossip.context import Context
-from dkronpy.gossip.effects import EventReceived, LeaveDone, StartPushPull
+from dkronpy.gossip.context import Context, EventReceived, LeaveDone, StartPushPull
 from dkronpy.gossip.profile import Profile
-from dkronpy.gossip.serf.conflicts import Conflicts
 from dkronpy.gossip.serf.coordinates import LocalCoordinate
-from dkronpy.gossip.serf.internal_queries import InternalQueries
-from dkronpy.gossip.serf.lamport import LamportClock
-from dkronpy.gossip.serf.members import Members
+from dkronpy.gossip.serf.internal_queries import Conflicts, InternalQueries
+from dkronpy.gossip.serf.lamport import LamportClock, Recent
+from dkronpy.gossip.serf.members import Members, encode_tags
 from dkronpy.gossip.serf.queries import Queries
-from dkronpy.gossip.serf.recent import Recent
-from dkronpy.gossip.serf.tags import encode_tags
-from dkronpy.gossip.swim.broadcasts import Broadcasts
-from dkronpy.gossip.swim.nodes import Node
-from dkronpy.gossip.swim.scaling import retransmits
+from dkronpy.gossip.swim.nodes import MEMBERLIST, Node
+from dkronpy.gossip.swim.outlet import Broadcasts, retransmits
 from dkronpy.gossip.swim.swim import Swim
-from dkronpy.gossip.swim.versions import MEMBERLIST
 from dkronpy.model.member import Member, MemberStatus
 
 log = logging.getLogger(__name__)

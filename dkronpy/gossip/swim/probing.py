@@ -1,4 +1,4 @@
-"""Probes one node after the other, with a ping, then through other nodes and over TCP. Also answers such pings."""
+"""Detects failed nodes."""
 
 from __future__ import annotations
 
@@ -18,14 +18,34 @@ from dkronpy.gossip.codec.messages import (
     ip_bytes,
     ip_text,
 )
-from dkronpy.gossip.context import Context, Timer
-from dkronpy.gossip.effects import StreamPing
+from dkronpy.gossip.context import Context, StreamPing, Timer
 from dkronpy.gossip.profile import Profile
-from dkronpy.gossip.swim.awareness import Awareness
 from dkronpy.gossip.swim.nodes import Node, Nodes
 from dkronpy.gossip.swim.outlet import Outlet
 
 log = logging.getLogger(__name__)
+
+# ---- Lifeguard's local health awareness: a node that misses answers or is suspected doubts itself before it suspects
+# others.
+
+
+class Awareness:
+    """A health score. 0 is healthy. An unhealthy node waits up to `limit` times longer."""
+
+    def __init__(self, limit: int) -> None:
+        self._limit = limit
+        self.score = 0
+
+    def change(self, delta: int) -> None:
+        """Change the score. A positive `delta` means less healthy."""
+        self.score = min(max(self.score + delta, 0), self._limit - 1)
+
+    def scaled(self, time: int) -> int:
+        """Extend a time according to the score."""
+        return time * (self.score + 1)
+
+
+# ---- Probes one node after the other, with a ping, then through other nodes and over TCP. Also answers such pings.
 
 _STREAM_PING_SINCE: Final = 3
 _NACK_SINCE: Final = 4

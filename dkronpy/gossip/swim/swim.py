@@ -8,6 +8,7 @@ from typing import Final, Protocol
 
 import msgspec
 
+from dkronpy.gossip.codec.framing import MAX_NODES, PushPull
 from dkronpy.gossip.codec.messages import (
     Ack,
     Address,
@@ -25,16 +26,11 @@ from dkronpy.gossip.codec.messages import (
     ip_text,
 )
 from dkronpy.gossip.codec.msgpack import CodecError
-from dkronpy.gossip.codec.stream import MAX_NODES, PushPull
-from dkronpy.gossip.context import Context
-from dkronpy.gossip.effects import StartPushPull
+from dkronpy.gossip.context import Context, StartPushPull
 from dkronpy.gossip.profile import Profile
-from dkronpy.gossip.swim.awareness import Awareness
-from dkronpy.gossip.swim.nodes import MAX_META, VERSIONS, Move, Node, Nodes, Suspicion
-from dkronpy.gossip.swim.outlet import BroadcastSource, Outlet
-from dkronpy.gossip.swim.probing import Prober
-from dkronpy.gossip.swim.scaling import push_pull_interval, suspicion_left, suspicion_timeout
-from dkronpy.gossip.swim.versions import check_versions
+from dkronpy.gossip.swim.nodes import MAX_META, VERSIONS, Move, Node, Nodes, Suspicion, check_versions
+from dkronpy.gossip.swim.outlet import BroadcastSource, Outlet, push_pull_interval, suspicion_left, suspicion_timeout
+from dkronpy.gossip.swim.probing import Awareness, Prober
 
 log = logging.getLogger(__name__)
 

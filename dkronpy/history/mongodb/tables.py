@@ -16,8 +16,7 @@ from pymongo import ReplaceOne, UpdateOne
 from pymongo.errors import BulkWriteError, DuplicateKeyError, WriteConcernError
 
 from dkronpy.history.contract import DayCount
-from dkronpy.history.mongodb.acts import MongoActs
-from dkronpy.history.mongodb.schema import EXTERNAL
+from dkronpy.history.mongodb.schema import EXTERNAL, MongoActs
 from dkronpy.history.rules import ENDED, IDLE, bounds, ended
 from dkronpy.history.tables import DayChange, Extent, Key, Piece, Tables
 from dkronpy.model.execution import Execution, State
@@ -29,8 +28,7 @@ if TYPE_CHECKING:
     from pymongo.asynchronous.cursor import AsyncCursor
     from pymongo.asynchronous.database import AsyncDatabase
 
-    from dkronpy.history.contract import Query
-    from dkronpy.history.cursor import Position
+    from dkronpy.history.contract import Position, Query
 
     Database = AsyncDatabase[dict[str, Any]]
     Document = dict[str, Any]

@@ -14,16 +14,14 @@ from typing import TYPE_CHECKING, ClassVar, Final
 
 from dkronpy.history.output import joined
 from dkronpy.history.rules import HIGHEST, LOWEST, RAN
-from dkronpy.history.sql.connection import Columns
+from dkronpy.history.sql.statements import Columns, possible_spans, word_parts, words_of
 from dkronpy.history.sql.tables import SqlTables, by_output
-from dkronpy.history.sql.words import parts_of, possible_spans, words_of
 from dkronpy.history.tables import Indexed
 
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-    from dkronpy.history.sql.connection import Rows, SqlConnection
-    from dkronpy.history.sql.words import Span
+    from dkronpy.history.sql.statements import Rows, Span, SqlConnection
 
 BLOCK: Final = 256
 """The least number of runs in a new block."""
@@ -53,7 +51,7 @@ class IndexedTables(SqlTables):
     async def spans(self, text: bytes, since: int, until: int) -> tuple[list[Span], int | None]:
         if not self.indexed:
             return await super().spans(text, since, until)
-        parts = parts_of(text)[:_CONDITIONS]
+        parts = word_parts(text)[:_CONDITIONS]
         contains = " AND ".join(self.in_words.replace(":text", f":part{n}") for n in range(len(parts)))
         rows = await self._sql.fetch(
             f"SELECT upto, CASE WHEN data IS NULL OR length(data) = 0 OR ({contains}) THEN 1 ELSE 0 END "

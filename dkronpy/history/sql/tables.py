@@ -7,12 +7,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
-from dkronpy.history.contract import DayCount
-from dkronpy.history.cursor import Position
+from dkronpy.history.contract import DayCount, Position
 from dkronpy.history.rules import DAY, ENDED, IDLE, bounds, ended, newest_first
-from dkronpy.history.sql.acts import SqlActs
-from dkronpy.history.sql.connection import Columns
-from dkronpy.history.sql.pages import POSITION, count_statement, page_statements
+from dkronpy.history.sql.statements import POSITION, Columns, SqlActs, count_statement, page_statements
 from dkronpy.history.tables import DayChange, Extent, Key, Piece, Tables
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.figures import JobFigures
@@ -21,8 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from dkronpy.history.contract import Query
-    from dkronpy.history.sql.connection import Parameters, Rows, SqlConnection
-    from dkronpy.history.sql.words import Span
+    from dkronpy.history.sql.statements import Parameters, Rows, Span, SqlConnection
 
 KEY: Final[Columns] = {"job": str, "grp": int, "attempt": int, "node": str}
 EXECUTION: Final[Columns] = {**KEY, "state": str, "ended": int, "size": int, "record": bytes}

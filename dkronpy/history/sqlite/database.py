@@ -16,8 +16,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import msgspec
 
 from dkronpy.history.contract import HistoryError, HistoryFull
-from dkronpy.history.sqlite.schema import ADDED, APPLICATION_ID, MIGRATIONS
-from dkronpy.history.sqlite.words import EMPTY_INDEX, UNKNOWN_WRITER
+from dkronpy.history.sqlite.schema import ADDED, APPLICATION_ID, EMPTY_INDEX, MIGRATIONS, UNKNOWN_WRITER
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

@@ -1,24 +1,76 @@
-"""The history of a single server: an SQLite database beside the embedded store."""
+"""The history in SQLite."""
 
 from __future__ import annotations
 
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+import msgspec
+
 from dkronpy.history.contract import OutputLimit, everything
 from dkronpy.history.database import DatabaseHistory
-from dkronpy.history.sqlite.connection import SqliteConnection
+from dkronpy.history.sql.indexed_tables import IndexedTables
+from dkronpy.history.sql.statements import Columns, Parameters, RowByRowConnection, Rows
 from dkronpy.history.sqlite.database import Database
-from dkronpy.history.sqlite.tables import SqliteTables
+from dkronpy.history.sqlite.schema import KNOWN_WRITER
 
 if TYPE_CHECKING:
     import sqlite3
-    from collections.abc import Callable, Coroutine, Sequence
+    from collections.abc import Callable, Collection, Coroutine, Sequence
 
     from dkronpy.history.contract import History
     from dkronpy.history.options import HistoryOptions
-    from dkronpy.history.tables import T, Work
+    from dkronpy.history.tables import DayChange, T, Work
     from dkronpy.model.execution import Execution, OutputChunk
+
+# ---- The history's SQL in SQLite's dialect.
+
+
+class SqliteConnection(RowByRowConnection):
+    """SQLite answers immediately, so no method ever suspends."""
+
+    join = "CROSS JOIN"
+    merges_ranges = True
+    contains = "instr(data, :text) > 0"
+    appended = "CAST(data || :data AS BLOB)"
+
+    def __init__(self, connection: sqlite3.Connection) -> None:
+        self._connection = connection
+
+    def hint(self, index: str | None) -> str:
+        return " NOT INDEXED" if index is None else f" INDEXED BY {index}"
+
+    async def fetch(self, statement: str, /, **parameters: Any) -> Rows:
+        return self._connection.execute(statement, parameters).fetchall()
+
+    async def execute_many(self, statement: str, rows: Rows) -> None:
+        self._connection.executemany(statement, rows)
+
+    def wanted(self, columns: Columns, rows: Rows) -> tuple[str, Parameters]:
+        # One parameter keeps the statement the same for any number of rows.
+        values = ", ".join(f"json_extract(value, '$[{n}]') AS {column}" for n, column in enumerate(columns))
+        return f"(SELECT {values} FROM json_each(:rows)) AS wanted", {"rows": msgspec.json.encode(rows).decode()}
+
+    def one_of(self, column: str, values: Collection[str]) -> tuple[str, Parameters]:
+        texts = msgspec.json.encode(list(values)).decode()
+        return f"{column} IN (SELECT value FROM json_each(:{column}s))", {f"{column}s": texts}
+
+
+# ---- A history's tables in SQLite, which keep the index for searches by text up to date without a trigger for each
+# execution.
+
+
+class SqliteTables(IndexedTables):
+    in_words = "contains(data, :text)"
+
+    async def put(self, executions: Sequence[Execution], days: Sequence[DayChange] = ()) -> None:
+        await super().put(executions, days)
+        await self.empty_blocks({execution.group for execution in executions})
+        if days:
+            await self._sql.fetch(KNOWN_WRITER)
+
+
+# ---- The history of a single server: an SQLite database beside the embedded store.
 
 
 class SqliteHistory(DatabaseHistory):

@@ -1,9 +1,77 @@
-"""The tables of a history in SQLite."""
+"""The schema of a history in SQLite."""
 
 from __future__ import annotations
 
-from dkronpy.history.sqlite.runs import RUNS
-from dkronpy.history.sqlite.words import WORDS
+from typing import Final
+
+# ---- The view `runs` in SQLite, for people's own queries.
+
+_REST: Final = bytes(range(0x80, 0xC0)).hex()
+"""The bytes that continue a character. An output whose beginning was dropped may start with some."""
+
+
+def _time(ns: str) -> str:
+    return f"strftime('%Y-%m-%d %H:%M:%f', {ns} / 1e9, 'unixepoch')"
+
+
+RUNS: Final = f"""
+CREATE VIEW runs AS SELECT
+    job,
+    grp || '-' || attempt || CASE node WHEN '' THEN '' ELSE '-' || node END AS id,
+    grp AS run_id,
+    attempt,
+    node,
+    state,
+    coalesce(json_extract(doc, '$.origin.type'), json_extract(doc, '$.trigger'), 'schedule') AS trigger_type,
+    {_time("grp")} AS due,
+    {_time("json_extract(doc, '$.started')")} AS started,
+    {_time("json_extract(doc, '$.finished')")} AS finished,
+    json_extract(doc, '$.exit_code') AS exit_code,
+    CASE WHEN attempt = 1 AND json_extract(doc, '$.trigger') IS NULL
+        THEN max(json_extract(doc, '$.started') - coalesce(json_extract(doc, '$.fire'), grp), 0) / 1e9 END AS delay,
+    (json_extract(doc, '$.finished') - json_extract(doc, '$.started')) / 1e9 AS duration,
+    coalesce(json_extract(doc, '$.reported'), '') AS external_id,
+    (SELECT ltrim(group_concat(CAST(data AS TEXT), ''), CAST(x'{_REST}' AS TEXT)) FROM output AS piece
+        WHERE piece.job = e.job AND piece.grp = e.grp AND piece.attempt = e.attempt AND piece.node = e.node
+        AND start >= (SELECT max(start) - 1000000 FROM output AS last
+            WHERE last.job = e.job AND last.grp = e.grp AND last.attempt = e.attempt AND last.node = e.node)
+    ) AS output
+FROM (SELECT *, CAST(record AS TEXT) AS doc FROM execution) AS e;
+"""
+
+
+# ---- The index for searches by text in SQLite: see `sql/indexed_tables.py`.
+
+
+def _empty_block_on(name: str, change: str) -> str:
+    return f"""
+    CREATE TRIGGER {name} AFTER {change} WHEN new.grp <= (SELECT max(upto) FROM output_words) BEGIN
+        UPDATE output_words SET data = NULL
+            WHERE upto = (SELECT min(upto) FROM output_words WHERE upto >= new.grp) AND data IS NOT NULL;
+    END;
+    """
+
+
+# A trigger on `execution` would make recording a third slower. So `SqliteTables` empties the blocks of late executions
+# itself, and `unknown_writer` tells whether an older release has recorded any: each result changes the table `day`.
+WORDS: Final = f"""
+    CREATE TABLE output_words (upto INTEGER PRIMARY KEY, data BLOB);
+    CREATE INDEX empty_words ON output_words (upto) WHERE data IS NULL;
+    {_empty_block_on("late_output", "INSERT ON output")}
+    {_empty_block_on("longer_output", "UPDATE OF data ON output")}
+    CREATE TABLE unknown_writer (wrote INTEGER NOT NULL);
+    INSERT INTO unknown_writer VALUES (0);
+    CREATE TRIGGER first_of_day AFTER INSERT ON day BEGIN UPDATE unknown_writer SET wrote = 1; END;
+    CREATE TRIGGER later_of_day AFTER UPDATE ON day BEGIN UPDATE unknown_writer SET wrote = 1; END;
+"""
+KNOWN_WRITER: Final = "UPDATE unknown_writer SET wrote = 0"
+"""Ends each write that changes the table `day`."""
+UNKNOWN_WRITER: Final = "SELECT 1 FROM unknown_writer WHERE wrote = 1"
+"""Returns a row if an older release has written to the history. Then `EMPTY_INDEX`."""
+EMPTY_INDEX: Final = f"UPDATE output_words SET data = NULL; {KNOWN_WRITER};"
+
+
+# ---- The tables of a history in SQLite.
 
 APPLICATION_ID = 0x646B7268
 """Identifies a history in the file's header, among databases of other programs."""

@@ -1,21 +1,26 @@
-"""The changes that will become one commit to a history in a key-value store."""
+"""Changes to a history in a key-value store."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections import deque
+from typing import TYPE_CHECKING, Final
+
+import msgspec
 
 from dkronpy.history.rules import outcome
 from dkronpy.history.store.keys import DayRecord, encode_output, encode_record
-from dkronpy.store.contract import MAX_BYTES, Delete, Put
+from dkronpy.model.figures import JobFigures
+from dkronpy.store.contract import MAX_BYTES, MAX_PARTS, Conflict, Delete, Guard, Put
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Collection, Iterable, Sequence
 
-    from dkronpy.history.store.job import Change
-    from dkronpy.history.store.keys import HistoryKeys, Key
-    from dkronpy.history.stretches import Stretches
+    from dkronpy.history.output import Stretches
+    from dkronpy.history.store.keys import Change, HistoryKeys, Key
     from dkronpy.model.execution import Execution, State
-    from dkronpy.store.contract import Operation
+    from dkronpy.store.contract import Entry, Operation, Store
+
+# ---- The changes that will become one commit to a history in a key-value store.
 
 _TOTALS_BYTES = 400
 """The most bytes in the value of the totals."""
@@ -156,3 +161,61 @@ def _size(operation: Operation) -> int:
 def _length(key: str) -> int:
     """Return the bytes of a key."""
     return len(key) if key.isascii() else len(key.encode())
+
+
+# ---- The jobs' figures in a key-value store: one key for each job, replaced only by newer figures.
+
+decode_figures: Final = msgspec.msgpack.Decoder(JobFigures).decode
+_encode: Final = msgspec.msgpack.Encoder().encode
+
+
+async def write_figures(store: Store, prefix: str, figures: Sequence[JobFigures]) -> None:
+    """Do `History.write_figures`, in as many commits as needed."""
+    left = deque(figures)
+    while left:
+        batch: list[JobFigures] = []
+        size = 0
+        while left and len(batch) < MAX_PARTS // 2:
+            size += len(_encode(left[0])) + 2 * len((prefix + left[0].job).encode())  # the key is in a guard and a put
+            if batch and size > MAX_BYTES:
+                break
+            batch.append(left.popleft())
+        await _write(store, prefix, batch)
+
+
+async def _write(store: Store, prefix: str, batch: Sequence[JobFigures]) -> None:
+    while True:
+        held = await _entries(store, prefix, [of.job for of in batch])
+        guards: list[Guard] = []
+        puts: list[Put] = []
+        for of, entry in zip(batch, held, strict=True):
+            if entry is None or decode_figures(entry.value).figures.age < of.figures.age:
+                guards.append(Guard(prefix + of.job, entry.revision if entry else 0))
+                puts.append(Put(prefix + of.job, _encode(of)))
+        try:
+            if puts:
+                await store.commit(guards, puts)
+        except Conflict:
+            continue
+        return
+
+
+async def read_figures(store: Store, prefix: str, jobs: Collection[str]) -> dict[str, JobFigures]:
+    """Return the figures of these jobs."""
+    held = await _entries(store, prefix, jobs)
+    return {of.job: of for of in (decode_figures(entry.value) for entry in held if entry)}
+
+
+async def delete_figures(store: Store, prefix: str, job: str, before: int) -> None:
+    """Delete the job's figures if their origin is before that (ns)."""
+    while (entry := await store.get(prefix + job)) is not None:
+        if decode_figures(entry.value).figures.origin >= before:
+            return
+        try:
+            await store.commit([Guard(prefix + job, entry.revision)], [Delete(prefix + job)])
+        except Conflict:
+            continue
+
+
+async def _entries(store: Store, prefix: str, jobs: Collection[str]) -> Sequence[Entry | None]:
+    return await store.get_all([prefix + job for job in jobs])

@@ -9,8 +9,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from dkronpy.history.contract import DayCount, Query, Slice
-from dkronpy.history.cursor import encode_cursor
+from dkronpy.history.contract import DayCount, Query, Slice, encode_cursor
 from dkronpy.history.rules import ENDED, bounds, counted, ended, newest_first, parts_of, span_of
 from dkronpy.history.store.keys import (
     decode_day,
@@ -27,9 +26,9 @@ from dkronpy.model.execution import Execution, State
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
-    from dkronpy.history.cursor import Position
+    from dkronpy.history.contract import Position
+    from dkronpy.history.output import Stretches
     from dkronpy.history.store.keys import HistoryKeys, Key
-    from dkronpy.history.stretches import Stretches
     from dkronpy.store.contract import Store
 
 _LEAST, _MOST = 50, 1000

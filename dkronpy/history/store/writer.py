@@ -10,26 +10,26 @@ import uuid
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 
+from dkronpy.history.output import REPLACED, size_of, with_chunk
 from dkronpy.history.rules import keeps
 from dkronpy.history.store.draft import Draft
-from dkronpy.history.store.job import JobRecords, Summary
 from dkronpy.history.store.keys import (
     DayRecord,
+    JobRecords,
+    Summary,
     decode_day,
     decode_output,
     decode_record,
     decode_totals,
     encode_counter,
 )
-from dkronpy.history.stretches import REPLACED, size_of, with_chunk
 from dkronpy.store.contract import Conflict, Guard, OutcomeUnknown, Put, Unavailable
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from dkronpy.history.store.job import Change, Step
-    from dkronpy.history.store.keys import HistoryKeys, Key
-    from dkronpy.history.stretches import Stretches
+    from dkronpy.history.output import Stretches
+    from dkronpy.history.store.keys import Change, HistoryKeys, Key, Step
     from dkronpy.model.execution import Execution, OutputChunk, State
     from dkronpy.store.contract import Entry, Store
 

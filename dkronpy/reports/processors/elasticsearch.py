@@ -9,11 +9,9 @@ import msgspec
 
 from dkronpy.model.processors import Elasticsearch, check_index, read_urls
 from dkronpy.model.times import rfc3339
-from dkronpy.notify.errors import NotSent
-from dkronpy.notify.http import Unreachable, send
-from dkronpy.reports.go_time import GoTime
-from dkronpy.reports.processors.entries import entry
-from dkronpy.reports.processors.result import Result
+from dkronpy.notify.http import NotSent, Unreachable, send
+from dkronpy.reports.processors.result import Result, entry
+from dkronpy.reports.template import GoTime
 
 
 class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

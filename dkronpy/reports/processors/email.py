@@ -7,11 +7,8 @@ import msgspec
 from dkronpy.model.channel import Encryption
 from dkronpy.model.notification import Notification, Outage, Problem, Subject
 from dkronpy.model.processors import Email
-from dkronpy.notify.mail import Mailer, compose, sender_of, server_of
-from dkronpy.notify.smtp import MailServer
-from dkronpy.reports.processors.entries import entry
-from dkronpy.reports.processors.message import message_about
-from dkronpy.reports.processors.result import Result
+from dkronpy.notify.mail import Mailer, MailServer, compose, sender_of, server_of
+from dkronpy.reports.processors.result import Result, entry, message_about
 
 
 class Provider(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):

@@ -11,9 +11,9 @@ from urllib.parse import quote
 
 from dkronpy.model.execution import Execution
 from dkronpy.model.processors import Files
-from dkronpy.notify.errors import NotSent
+from dkronpy.notify.http import NotSent
 from dkronpy.reports.processors.result import Result
-from dkronpy.runner.durable import sync_directory
+from dkronpy.runner.spool import sync_directory
 
 
 async def write_to_file(options: Files, result: Result) -> str:

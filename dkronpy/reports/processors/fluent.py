@@ -13,9 +13,9 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Execution
-from dkronpy.notify.errors import NotSent
+from dkronpy.model.units import SECOND
+from dkronpy.notify.http import NotSent
 from dkronpy.reports.processors.result import Result
 
 PORT: Final = 24224

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 
-from dkronpy.notify.errors import NotSent
+from dkronpy.notify.http import NotSent
 from dkronpy.reports.processors.result import TURN, Result, lines
 
 log = logging.getLogger(__name__)

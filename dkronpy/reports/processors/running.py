@@ -1,10 +1,12 @@
-"""Runs a job's processors on an execution. Then the history forgets the output, if the job wants that."""
+"""Runs the processors of a job."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
+import tempfile
 from collections.abc import Callable
+from datetime import UTC, datetime
 from functools import partial
 
 from dkronpy.config import Settings
@@ -24,21 +26,64 @@ from dkronpy.model.processors import (
     Syslog,
     read,
 )
-from dkronpy.notify.errors import NotSent
+from dkronpy.model.units import SECOND
+from dkronpy.notify.http import NotSent
 from dkronpy.notify.mail import Mailer
+from dkronpy.notify.message import one_line
+from dkronpy.plugins import Failed
+from dkronpy.plugins.contract import Task
+from dkronpy.plugins.process import work
 from dkronpy.reports.processors.elasticsearch import store_document
 from dkronpy.reports.processors.email import send_mail
 from dkronpy.reports.processors.files import write_to_file
 from dkronpy.reports.processors.fluent import send_to_fluent
 from dkronpy.reports.processors.log import write_to_log
-from dkronpy.reports.processors.long_outputs import LongOutputs
-from dkronpy.reports.processors.package import hand_to_package
-from dkronpy.reports.processors.result import Result
+from dkronpy.reports.processors.result import LongOutputs, Result
 from dkronpy.reports.processors.slack import send_to_slack
 from dkronpy.reports.processors.syslog import send_to_syslog
-from dkronpy.reports.sender import ReportSender
+from dkronpy.reports.receivers import ReportSender
 
 log = logging.getLogger(__name__)
+
+# ---- Hands an execution and its output to the processor of a package.
+
+_LONGEST = 500
+"""The most characters of an error."""
+
+
+async def hand_to_package(processor: FromPackage, result: Result) -> str:
+    """Return what replaces the output, or an empty text. Raises NotSent and HistoryError."""
+    execution = result.execution
+    subject = {
+        "job": execution.job,
+        "run_id": execution.id,
+        "node": execution.node,
+        "attempt": execution.attempt,
+        "success": execution.success,
+        "state": execution.state,
+        "exit_code": execution.exit_code,
+        "error": execution.error,
+        "started_at": _time(execution.started),
+        "finished_at": _time(execution.finished),
+    }
+    try:
+        with await asyncio.to_thread(tempfile.TemporaryFile, dir=result.settings.data_dir) as file:
+            async for piece in result.output():
+                await asyncio.to_thread(file.write, piece)
+            file.seek(0)
+            task = Task("processor", processor.name, processor.options, subject, processor.timeout, file.fileno())
+            return await work(task, file)
+    except Failed as error:
+        raise NotSent(one_line(str(error), _LONGEST)) from None
+    except OSError as error:
+        raise NotSent(f"the output can't be handed over: {error}") from None
+
+
+def _time(ns: int | None) -> datetime | None:
+    return None if ns is None else datetime.fromtimestamp(ns / SECOND, UTC)
+
+
+# ---- Runs a job's processors on an execution. Then the history forgets the output, if the job wants that.
 
 
 class Processors:

@@ -8,11 +8,8 @@ import msgspec
 
 from dkronpy.model.processors import Slack
 from dkronpy.notify.http import send
-from dkronpy.notify.message import Tone
-from dkronpy.notify.plain import one_line, plain
-from dkronpy.reports.processors.entries import entry
-from dkronpy.reports.processors.message import message_about
-from dkronpy.reports.processors.result import Result
+from dkronpy.notify.message import Tone, one_line, plain
+from dkronpy.reports.processors.result import Result, entry, message_about
 
 _COLOURS: Final = {Tone.BAD: "#c62828", Tone.GOOD: "#2e7d32"}
 

@@ -12,7 +12,7 @@ from typing import Any, Final
 from urllib.parse import urlsplit
 
 from dkronpy.model.processors import Syslog
-from dkronpy.notify.errors import NotSent
+from dkronpy.notify.http import NotSent
 from dkronpy.reports.processors.result import TURN, Result, lines
 
 LOCAL: Final = ("/dev/log", "/var/run/syslog", "/var/run/log")

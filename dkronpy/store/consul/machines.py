@@ -13,9 +13,8 @@ import aiohttp
 import msgspec
 from aiohttp.payload import BytesPayload
 
-from dkronpy.store.addresses import connect_timeout
+from dkronpy.store.connections import Failure, connect_timeout
 from dkronpy.store.contract import Unavailable
-from dkronpy.store.failover import Failure
 
 if TYPE_CHECKING:
     from collections.abc import Sequence, Set

@@ -11,8 +11,7 @@ from bisect import bisect_left, bisect_right
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.store.addresses import split_machines, tls_context
-from dkronpy.store.commit_tasks import CommitTasks
+from dkronpy.store.connections import CommitTasks, split_machines, tls_context
 from dkronpy.store.consul.log import HEAD, Change, Log, Segment, encode_changes
 from dkronpy.store.consul.machines import PORT, ROOT, Machines
 from dkronpy.store.consul.transactions import (
@@ -26,24 +25,14 @@ from dkronpy.store.consul.transactions import (
     read_tree,
     write,
 )
-from dkronpy.store.contract import (
-    Conflict,
-    Entry,
-    Page,
-    Put,
-    Store,
-    TooLarge,
-    Unavailable,
-    check_size,
-)
+from dkronpy.store.contract import Conflict, Entry, Page, Put, Store, TooLarge, Unavailable, check_size
 from dkronpy.store.watches import Watches
 from dkronpy.tls.outgoing import renewed_context
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence
 
-    from dkronpy.store.contract import Event, Guard, Operation
-    from dkronpy.store.options import StoreAccess, StoreOptions
+    from dkronpy.store.contract import Event, Guard, Operation, StoreAccess, StoreOptions
 
 _KEYS: Final = f"{ROOT}keys/"
 _NUMBERS: Final = 1 << 52

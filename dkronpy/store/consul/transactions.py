@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
+from dkronpy.store.connections import Failure
 from dkronpy.store.consul.machines import NEEDED, CallFailed, kv_path
 from dkronpy.store.contract import OutcomeUnknown, StoreFull, Unavailable
-from dkronpy.store.failover import Failure
 
 if TYPE_CHECKING:
     from dkronpy.store.consul.machines import Machines

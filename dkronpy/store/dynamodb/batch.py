@@ -85,7 +85,7 @@ class _Part:
     operation: Operation | None = None
 
 
-class Commit:
+class WaitingCommit:
     """A commit that waits to be written. `future` returns its revision or raises its StoreError."""
 
     __slots__ = ("_absent", "future", "guards", "operations", "parts", "size")
@@ -131,7 +131,7 @@ class Attempt:
     """One transaction for a batch, as it is sent. It expects the head to be at revision `before` and moves it to
     `revision`; `revisions` are those of the commits, in order."""
 
-    def __init__(self, commits: Sequence[Commit], parts: Sequence[str], before: int) -> None:
+    def __init__(self, commits: Sequence[WaitingCommit], parts: Sequence[str], before: int) -> None:
         self.token = secrets.token_hex(16)
         """Identifies the transaction: DynamoDB carries out only one with the same token, and the log's item stores
         it."""
@@ -196,7 +196,7 @@ class Attempt:
         entry = {**slot(self.number), "r": revision, "i": {"S": self.token}, "e": {"B": _encode(changes)}}
         return [("Put", {"Item": head_item(self.revision), **expected}), ("Put", {"Item": entry})]
 
-    def _item(self, commit: Commit, key: str) -> tuple[str, Item]:
+    def _item(self, commit: WaitingCommit, key: str) -> tuple[str, Item]:
         part = commit.parts[key]
         conditions = [f"r = :r{n}" if revision else "attribute_not_exists(r)" for n, revision in enumerate(part.wanted)]
         values: Item = {f":r{n}": {"N": str(revision)} for n, revision in enumerate(part.wanted) if revision}
@@ -223,11 +223,11 @@ class Batch:
     """Commits of one process that can share a transaction."""
 
     def __init__(self) -> None:
-        self.commits: list[Commit] = []
+        self.commits: list[WaitingCommit] = []
         self._parts: dict[str, _Part] = {}
         self._size = 0
 
-    def add(self, commit: Commit) -> bool:
+    def add(self, commit: WaitingCommit) -> bool:
         """Add a commit if there is room and it has no key in common with the others, because DynamoDB accepts a key
         only once in a transaction. Commits may share a guard on a key that none of them writes."""
         if len(self._parts.keys() | commit.parts.keys()) > MAX_ITEMS - 2 or (
@@ -247,7 +247,7 @@ class Batch:
         """Return a transaction for these commits that follows revision `before`."""
         return Attempt(self.commits, [*self._parts], before)
 
-    def drop(self, found: Mapping[str, int]) -> list[tuple[Commit, Conflict]]:
+    def drop(self, found: Mapping[str, int]) -> list[tuple[WaitingCommit, Conflict]]:
         """Remove and return the commits that can't be written. `found` holds the true revisions of the keys whose
         conditions failed."""
         judged = [(commit, commit.found(found)) for commit in self.commits]

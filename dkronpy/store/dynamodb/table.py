@@ -9,19 +9,17 @@ from typing import TYPE_CHECKING, Any, Final
 
 from botocore.exceptions import BotoCoreError
 
+from dkronpy.store.connections import Failure
 from dkronpy.store.contract import Compacted, Entry, StoreError, Unavailable
-from dkronpy.store.dynamodb.access import Failed
 from dkronpy.store.dynamodb.batch import FORMAT, HEAD, RING, head_item, item_key, logged, number, revision_of, slot
-from dkronpy.store.dynamodb.client import Client
-from dkronpy.store.failover import Failure
+from dkronpy.store.dynamodb.client import Client, Failed
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Generator, Sequence
 
-    from dkronpy.store.contract import Event
-    from dkronpy.store.dynamodb.access import Place
+    from dkronpy.store.contract import Event, StoreAccess
     from dkronpy.store.dynamodb.batch import Attempt, Item
-    from dkronpy.store.options import StoreAccess
+    from dkronpy.store.dynamodb.client import Place
 
 CREATION: Final = 60.0
 """Seconds that DynamoDB may take to create a table."""

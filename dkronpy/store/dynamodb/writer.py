@@ -9,16 +9,16 @@ from collections import deque
 from copy import copy
 from typing import TYPE_CHECKING, Final
 
+from dkronpy.store.connections import Failure
 from dkronpy.store.contract import OutcomeUnknown, StoreError, Unavailable
-from dkronpy.store.dynamodb.access import Failed
 from dkronpy.store.dynamodb.batch import Batch
-from dkronpy.store.failover import Failure
+from dkronpy.store.dynamodb.client import Failed
 from dkronpy.tasks import uncancelled
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from dkronpy.store.dynamodb.batch import Attempt, Commit, Item
+    from dkronpy.store.dynamodb.batch import Attempt, Item, WaitingCommit
     from dkronpy.store.dynamodb.table import Table
 
 log = logging.getLogger(__name__)
@@ -37,7 +37,7 @@ class TransactionQueue:
         self._table = table
         self._seconds = seconds
         self._wrote = wrote
-        self._waiting: deque[Commit] = deque()
+        self._waiting: deque[WaitingCommit] = deque()
         self._working: asyncio.Task[None] | None = None
         self._newest: int | None = None
         """The table's newest revision, as far as this process knows; None after a failure."""
@@ -45,7 +45,7 @@ class TransactionQueue:
         self._why = ""
         """Why the last try failed."""
 
-    def submit(self, commit: Commit) -> asyncio.Future[int]:
+    def submit(self, commit: WaitingCommit) -> asyncio.Future[int]:
         """Accept a commit. The future returns its revision or raises its StoreError."""
         self._waiting.append(commit)
         if self._working is None or self._working.done():  # a task that is cancelled before it begins runs no code
@@ -81,7 +81,7 @@ class TransactionQueue:
     def _take(self) -> Batch:
         """Return the first waiting commit, with others that fit into its transaction."""
         batch = Batch()
-        passed: list[Commit] = []
+        passed: list[WaitingCommit] = []
         for _ in range(min(len(self._waiting), _LOOKED_AT)):
             commit = self._waiting.popleft()
             if not batch.add(commit):
@@ -179,7 +179,7 @@ class TransactionQueue:
                 commit.future.set_result(revision)
 
 
-def _fail(commits: Iterable[Commit], error: StoreError) -> None:
+def _fail(commits: Iterable[WaitingCommit], error: StoreError) -> None:
     for commit in commits:
         if not commit.future.done():
             commit.future.set_exception(copy(error))  # each waiting task needs its own copy

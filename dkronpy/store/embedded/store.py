@@ -18,7 +18,6 @@ from copy import copy
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeVar
 
-from dkronpy.store.change_feed import ChangeFeed
 from dkronpy.store.contract import (
     Conflict,
     Entry,
@@ -32,13 +31,13 @@ from dkronpy.store.contract import (
     check_size,
 )
 from dkronpy.store.embedded.file import code, failure, has_little_room, is_full, open_file
+from dkronpy.store.watches import ChangeFeed
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Collection, Generator, Iterable, Iterator, Sequence
     from pathlib import Path
 
-    from dkronpy.store.contract import Guard, Operation
-    from dkronpy.store.options import StoreOptions
+    from dkronpy.store.contract import Guard, Operation, StoreOptions
 
 log = logging.getLogger(__name__)
 

@@ -9,9 +9,8 @@ from typing import TYPE_CHECKING, Final
 import grpc
 from aetcd import rpc
 
-from dkronpy.store.addresses import connect_timeout
+from dkronpy.store.connections import Failover, Failure, connect_timeout
 from dkronpy.store.contract import StoreError, Unavailable
-from dkronpy.store.failover import Failover, Failure
 from dkronpy.tasks import uncancelled
 from dkronpy.tls.grpc import channel_credentials
 from dkronpy.tls.outgoing import Files, UnusableFile
@@ -20,7 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from contextlib import AbstractContextManager
 
-    from dkronpy.store.options import StoreAccess
+    from dkronpy.store.contract import StoreAccess
 
 log = logging.getLogger(__name__)
 

@@ -13,8 +13,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from aetcd import rpc
 
-from dkronpy.store.addresses import split_machines
-from dkronpy.store.commit_tasks import CommitTasks
+from dkronpy.store.connections import CommitTasks, Failure, Retry, split_machines
 from dkronpy.store.contract import (
     MAX_PARTS,
     Compacted,
@@ -32,14 +31,11 @@ from dkronpy.store.contract import (
     check_size,
 )
 from dkronpy.store.etcd.machines import PORT, TOO_MANY, Connection, Machines, calling, failure, message
-from dkronpy.store.failover import Failure
-from dkronpy.store.retry import Retry
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 
-    from dkronpy.store.contract import Guard, Operation
-    from dkronpy.store.options import StoreAccess, StoreOptions
+    from dkronpy.store.contract import Guard, Operation, StoreAccess, StoreOptions
 
 log = logging.getLogger(__name__)
 

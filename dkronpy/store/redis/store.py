@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from redis import RedisError as RedisError  # fails here if the package is missing
 
-from dkronpy.store.commit_tasks import CommitTasks
+from dkronpy.store.connections import CommitTasks, Failure
 from dkronpy.store.contract import (
     Compacted,
     Conflict,
@@ -24,7 +24,6 @@ from dkronpy.store.contract import (
     Unavailable,
     check_size,
 )
-from dkronpy.store.failover import Failure
 from dkronpy.store.redis.data import (
     CHANGES,
     COMMIT,
@@ -37,17 +36,15 @@ from dkronpy.store.redis.data import (
     page_arguments,
     page_entries,
 )
-from dkronpy.store.redis.machines import Machines, information, machine_at, script_call
-from dkronpy.store.redis.wire import CommandRejected
+from dkronpy.store.redis.machines import CommandRejected, Machines, information, machine_at, script_call
 from dkronpy.store.watches import Watches
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Sequence
 
-    from dkronpy.store.contract import Event, Guard, Operation
-    from dkronpy.store.options import StoreAccess, StoreOptions
+    from dkronpy.store.contract import Event, Guard, Operation, StoreAccess, StoreOptions
     from dkronpy.store.redis.data import Command
-    from dkronpy.store.redis.wire import Wire
+    from dkronpy.store.redis.machines import Wire
     from dkronpy.store.watches import Commit
 
 log = logging.getLogger(__name__)

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final
 
 from kazoo.security import CREATOR_ALL_ACL, OPEN_ACL_UNSAFE
 
-from dkronpy.store.addresses import split_machines, tls_context
+from dkronpy.store.connections import split_machines, tls_context
 from dkronpy.store.contract import Store, TooLarge, Unavailable, check_size
 from dkronpy.store.watches import Watches
 from dkronpy.store.zookeeper.replica import Replica
@@ -29,8 +29,7 @@ from dkronpy.tls.outgoing import renewed_context
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Sequence
 
-    from dkronpy.store.contract import Entry, Event, Guard, Operation, Page
-    from dkronpy.store.options import StoreAccess, StoreOptions
+    from dkronpy.store.contract import Entry, Event, Guard, Operation, Page, StoreAccess, StoreOptions
 
 log = logging.getLogger(__name__)
 

@@ -15,8 +15,7 @@ import pytest
 from aiohttp import ClientSession, WSMsgType
 
 from dkronpy.model.times import rfc3339
-from dkronpy.rpc.auth import NONCE_BYTES, Secret
-from dkronpy.rpc.channel import ChannelError, Hello, Welcome, greet
+from dkronpy.rpc.channel import NONCE_BYTES, ChannelError, Hello, Secret, Welcome, greet
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.processes import HOST, SECOND, until
 from tests.support.serf import serf_agent

@@ -9,9 +9,8 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.catalog.keys import encode
-from dkronpy.model.backfill import BackfillProgress
 from dkronpy.model.execution import Execution, Reason, State, Trigger
-from dkronpy.model.records import Cursor, Sweep
+from dkronpy.model.records import BackfillProgress, Cursor, Sweep
 from dkronpy.model.times import parse_rfc3339
 from dkronpy.store.contract import Delete, Put
 from tests.integration.api.conftest import NOW, SECOND, create, problem

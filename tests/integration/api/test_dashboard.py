@@ -10,11 +10,10 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.catalog.keys import encode
 from dkronpy.history.contract import HistoryError
-from dkronpy.model.backfill import Backfill, BackfillPolicy
 from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.member import Member, MemberStatus
 from dkronpy.model.notification import Alarm, Notification, Outage, Problem
-from dkronpy.model.records import Drain
+from dkronpy.model.records import Backfill, BackfillPolicy, Drain
 from dkronpy.store.contract import Delete, Put
 from tests.integration.api.conftest import NOW, SECOND, create, events, problem
 from tests.support.api_node import NODE, SEEN, ApiNode
@@ -34,7 +33,7 @@ def run(name: str, ago: int, state: State = State.SUCCESS, late: int = 0, node: 
 async def test_overview_reports_an_unavailable_history(
     node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("dkronpy.api.history_check.EVERY", 0.0)
+    monkeypatch.setattr("dkronpy.api.monitoring.EVERY", 0.0)
     assert (await (await api.get("/v1/overview")).json())["history"] == "ok"
 
     async def away(*_: object) -> None:

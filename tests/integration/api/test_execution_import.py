@@ -138,7 +138,7 @@ async def test_waits_until_the_leader_has_counted_the_executions(node: ApiNode, 
 
 
 async def test_says_that_nobody_counts_the_executions(api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("dkronpy.api.execution_import.COUNT_WAIT", 0.05)
+    monkeypatch.setattr("dkronpy.api.imports.COUNT_WAIT", 0.05)
     await create(api)
     async with api.post(PATH, params={"count": "true"}, json=[ran()]) as response:
         assert "add them again" in await problem(response, 503)

@@ -11,9 +11,8 @@ import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
 from dkronpy.history.sqlite.history import SqliteHistory
-from dkronpy.model.execution import Execution, State, Trigger
+from dkronpy.model.execution import Execution, State, Trigger, Usage
 from dkronpy.model.notification import Outage, Problem
-from dkronpy.model.usage import Usage
 from dkronpy.store.contract import Delete
 from tests.integration.api.conftest import NOW, SECOND, create, events, problem
 from tests.support.api_node import NODE, ApiNode, api_node

@@ -8,8 +8,8 @@ from aiohttp.test_utils import TestClient
 from openapi_spec_validator import validate
 
 from dkronpy.model import executors
-from dkronpy.model.description import Description, Option, OptionType
 from dkronpy.model.member import EXECUTORS, Member, MemberStatus
+from dkronpy.model.options import Description, Option, OptionType
 from tests.integration.api.conftest import create, job, problem
 from tests.support.api_node import NODE, ApiNode
 

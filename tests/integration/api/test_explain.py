@@ -10,11 +10,10 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.catalog.keys import encode
 from dkronpy.model import executors
-from dkronpy.model.description import Description
-from dkronpy.model.execution import Execution, Origin, Reason, State, Trigger
+from dkronpy.model.execution import Execution, Origin, ParentRun, Reason, State, Trigger
 from dkronpy.model.figures import RunMark
 from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.parent_run import ParentRun
+from dkronpy.model.options import Description
 from dkronpy.model.records import Cursor, Sweep
 from dkronpy.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, create, problem

@@ -12,7 +12,7 @@ import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
 from dkronpy.config import Scope, Token
-from dkronpy.leader.deletion import delete_records
+from dkronpy.leader.upkeep import delete_records
 from dkronpy.model.execution import Trigger
 from dkronpy.model.times import rfc3339
 from tests.integration.api.conftest import NOW, SECOND, create, job, problem

@@ -14,9 +14,9 @@ from msgspec.structs import replace
 
 from dkronpy.api.events import NAMES
 from dkronpy.catalog.keys import encode
-from dkronpy.model.backfill import Backfill, BackfillPolicy
 from dkronpy.model.execution import Execution, Reason, State
 from dkronpy.model.notification import Alarm, Notification, Outage, Problem, Subject
+from dkronpy.model.records import Backfill, BackfillPolicy
 from dkronpy.model.times import rfc3339
 from dkronpy.store.contract import Delete, Put
 from tests.integration.api.conftest import NOW, SECOND, create, events, job

@@ -11,7 +11,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.config import Scope, Token
-from dkronpy.model.host_report import HostReport
+from dkronpy.model.external_runs import HostReport
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.integration.api.test_records import external
 from tests.support.api_node import ApiNode

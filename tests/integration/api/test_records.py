@@ -7,9 +7,8 @@ from typing import Any
 
 from aiohttp.test_utils import TestClient
 
-from dkronpy.model.execution import Execution, State
-from dkronpy.model.host_report import HostReport
-from dkronpy.model.usage import Usage
+from dkronpy.model.execution import Execution, State, Usage
+from dkronpy.model.external_runs import HostReport
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.support.api_node import ApiNode
 

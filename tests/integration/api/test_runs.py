@@ -10,9 +10,8 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.catalog.keys import encode
-from dkronpy.model.execution import Execution, Origin, Reason, State
+from dkronpy.model.execution import Execution, Origin, ParentRun, Reason, State
 from dkronpy.model.notification import Notification, Outage, Problem, Subject
-from dkronpy.model.parent_run import ParentRun
 from dkronpy.model.records import RunRecord, TriggerRecord
 from dkronpy.model.times import rfc3339
 from dkronpy.store.contract import Delete, Put

@@ -10,7 +10,7 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.api.access import Caller
 from dkronpy.api.callers import Callers
-from dkronpy.catalog.sealed_records import Unusable
+from dkronpy.catalog.secrets import Unusable
 from dkronpy.model.access import Access, Level, Role
 from tests.integration.api.conftest import create, job, problem
 from tests.support.api_node import ApiNode, FakeKeyring

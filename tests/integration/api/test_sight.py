@@ -9,11 +9,9 @@ from weakref import ref
 
 import pytest
 
-from dkronpy.api.access import CALLER, Caller
-from dkronpy.api.sight import Sights
+from dkronpy.api.access import CALLER, Caller, Sights
 from dkronpy.model.access import Access, Level, Role
-from dkronpy.model.execution import Execution, Reason, State
-from dkronpy.model.parent_run import ParentRun
+from dkronpy.model.execution import Execution, ParentRun, Reason, State
 from tests.integration.api.conftest import NOW, create, events, problem
 from tests.support.api_node import NODE, ApiNode
 from tests.support.signed_in import Person, SignedIn

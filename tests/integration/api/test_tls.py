@@ -17,9 +17,8 @@ from aiohttp.test_utils import make_mocked_request
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from dkronpy.agent.listening import listen
-from dkronpy.api.tls import Files, Tls
+from dkronpy.api.auth import Files, Tls
 from dkronpy.client import AsyncClient, Client, ClientError, Refused, Untrusted
-from dkronpy.tls import renewal
 from dkronpy.tls.pem import BadCertificate
 from tests.support.api_node import api_node
 from tests.support.certificates import HOUR, Authority
@@ -137,7 +136,7 @@ def test_only_this_machine_may_use_plain_http(folder: Path, caller: str, admitte
 
 async def test_no_request_fails_while_certificates_are_renewed(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each request has its own connection. Now and then, the files don't match for a moment, or are broken."""
-    monkeypatch.setattr(renewal, "INTERVAL", 0.01)
+    monkeypatch.setattr("dkronpy.tls.port.INTERVAL", 0.01)
     authority = Authority()
     authority.write(folder)
     authority.issue(folder, "server", ends=timedelta(days=30))

@@ -13,17 +13,18 @@ from dkronpy.backup.file import BackupError, Line, Run, Value, Writer
 from dkronpy.backup.restore import AHEAD, restore
 from dkronpy.backup.take import WHOLE, take
 from dkronpy.catalog.keys import Keys, encode
-from dkronpy.history.acts import ActQuery
-from dkronpy.history.contract import History, Query
+from dkronpy.history.contract import ActQuery, History, Query
 from dkronpy.history.sqlite.history import SqliteHistory
 from dkronpy.history.store.history import StoreHistory
 from dkronpy.model.activity import Act
-from dkronpy.model.backfill import Backfill, BackfillPolicy, BackfillProgress
+from dkronpy.model.credentials import Link, LinkSecret, WebSession
 from dkronpy.model.execution import Execution, Origin, OutputChunk, State, Trigger
 from dkronpy.model.figures import Figures, JobFigures
 from dkronpy.model.job import Edit, Job, JobState
-from dkronpy.model.link import Link, LinkSecret
 from dkronpy.model.records import (
+    Backfill,
+    BackfillPolicy,
+    BackfillProgress,
     ClusterSettings,
     Cursor,
     Drain,
@@ -36,7 +37,6 @@ from dkronpy.model.records import (
     Sweep,
     TriggerRecord,
 )
-from dkronpy.model.web_session import WebSession
 from dkronpy.store.contract import Put, Store
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryStore

@@ -16,7 +16,7 @@ import pytest
 from dkronpy import logs
 from dkronpy.cli.main import main
 from dkronpy.history.sqlite.history import SqliteHistory
-from dkronpy.metrics.digest import fold
+from dkronpy.metrics.job_metrics import fold
 from dkronpy.model.figures import Figures, JobFigures
 from tests.support.processes import free_port, until
 

@@ -16,11 +16,11 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.catalog.sources import Sources
+from dkronpy.catalog.controls import Sources
 from dkronpy.dsari import job_watcher as module
 from dkronpy.dsari.config_files import read
 from dkronpy.dsari.job_watcher import JobWatcher
-from dkronpy.model.source import SourceReport, SourceState
+from dkronpy.model.records import SourceReport, SourceState
 from dkronpy.store.contract import Unavailable
 from tests.integration.api.conftest import problem
 from tests.support.api_node import ApiNode, api_node

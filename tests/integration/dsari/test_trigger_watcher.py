@@ -22,8 +22,7 @@ from dkronpy.catalog.keys import Keys
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.requests import Requests
 from dkronpy.dsari import trigger_watcher
-from dkronpy.dsari.trigger_directory import Claim, TriggerDirectory, Waiting
-from dkronpy.dsari.trigger_watcher import TriggerWatcher
+from dkronpy.dsari.trigger_watcher import Claim, TriggerDirectory, TriggerWatcher, Waiting
 from dkronpy.model.execution import Trigger
 from dkronpy.model.job import Job
 from dkronpy.model.parameter import Parameter, ParameterType

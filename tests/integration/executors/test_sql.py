@@ -13,9 +13,8 @@ import asyncpg
 import pytest
 
 from dkronpy.executors import Context, Failed
-from dkronpy.executors.sql.executor import Sql
-from dkronpy.executors.sql.options import SqlOptions
-from dkronpy.history.mysql.connection import connect_options
+from dkronpy.executors.sql.executor import Sql, SqlOptions
+from dkronpy.history.mysql.history import connect_options
 from tests.support.databases import MariaDb, Postgres, fresh
 from tests.support.servers import shared
 

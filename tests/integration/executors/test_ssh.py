@@ -11,7 +11,6 @@ import asyncssh
 import pytest
 
 from dkronpy.executors import Context, Failed
-from dkronpy.executors.ssh import connection
 from dkronpy.executors.ssh.executor import Ssh
 from dkronpy.executors.ssh.options import SshOptions
 from tests.support.proxy import Proxy
@@ -138,7 +137,7 @@ async def test_a_command_that_ignores_term_is_killed(tmp_path):
 
 @pytest.mark.parametrize("silent", [False, True])
 async def test_a_lost_connection_leaves_the_result_unknown(server, tmp_path, monkeypatch, silent):
-    monkeypatch.setattr(connection, "_ALIVE_EVERY", 0.1)
+    monkeypatch.setattr("dkronpy.executors.ssh.command._ALIVE_EVERY", 0.1)
     async with Proxy(server.address) as proxy:
         command = "echo $$ ready | tr ' ' '\\n' > PIDS; exec sleep 60"
         async with running(tmp_path, command, host=f"{server.user}@{proxy.address}") as (started, _):

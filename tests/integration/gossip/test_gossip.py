@@ -20,6 +20,7 @@ import pytest
 import uvloop
 
 from dkronpy.gossip import gossip as gossip_module
+from dkronpy.gossip.codec.framing import PushPull, Refusal, StreamReader, make_stream, read_packet
 from dkronpy.gossip.codec.messages import (
     Ack,
     Address,
@@ -31,16 +32,13 @@ from dkronpy.gossip.codec.messages import (
     encode_message,
     ip_bytes,
 )
-from dkronpy.gossip.codec.packet import read_packet
-from dkronpy.gossip.codec.stream import PushPull, Refusal, StreamReader, make_stream
+from dkronpy.gossip.context import GossipError, NameTakenError, SendPacket, UnreachableError
 from dkronpy.gossip.driver import Driver
-from dkronpy.gossip.effects import SendPacket
-from dkronpy.gossip.errors import GossipError, NameTakenError, UnreachableError
 from dkronpy.gossip.files import Files, Remembered
 from dkronpy.gossip.gossip import Gossip, GossipSettings
 from dkronpy.gossip.profile import LOCAL
-from dkronpy.model.duration import SECOND, parse_duration
 from dkronpy.model.member import MemberStatus
+from dkronpy.model.units import SECOND, parse_duration
 from tests.conftest import FULL
 from tests.support.datagrams import mutated
 from tests.support.machine import measured

@@ -15,8 +15,7 @@ import asyncpg
 import pytest
 
 from dkronpy.history.mongodb.history import MongoHistory
-from dkronpy.history.mysql.connection import connect_options
-from dkronpy.history.mysql.history import MysqlHistory
+from dkronpy.history.mysql.history import MysqlHistory, connect_options
 from dkronpy.history.postgresql.history import PostgresHistory
 from dkronpy.history.server import ServerHistory
 from dkronpy.history.sqlite.history import SqliteHistory

@@ -12,8 +12,7 @@ import pytest
 
 from dkronpy.history.contract import HistoryError, Query
 from dkronpy.history.mongodb.history import MongoHistory
-from dkronpy.history.mysql.connection import MysqlConnection, connect_options
-from dkronpy.history.mysql.history import MysqlHistory
+from dkronpy.history.mysql.history import MysqlConnection, MysqlHistory, connect_options
 from dkronpy.history.options import HistoryOptions
 from dkronpy.history.postgresql.history import PostgresHistory
 from dkronpy.history.server import HistoryAway

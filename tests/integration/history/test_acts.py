@@ -6,15 +6,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.history.acts import ActQuery
+from dkronpy.history.contract import ActQuery
 from dkronpy.model.activity import Act
 from tests.integration.history.conftest import HISTORIES, SECOND, T0, making
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Iterator
 
-    from dkronpy.history.acts import Acts
-    from dkronpy.history.contract import History
+    from dkronpy.history.contract import Acts, History
     from tests.integration.history.conftest import Make
 
 ACTS = (

@@ -8,8 +8,7 @@ import itertools
 import msgspec
 import pytest
 
-from dkronpy.history.contract import DayCount, History, Query
-from dkronpy.history.cursor import decode_cursor
+from dkronpy.history.contract import DayCount, History, Query, decode_cursor
 from dkronpy.model.execution import Execution, State, Trigger
 from tests.integration.history.conftest import DAY, SECOND, T0, idle, piece, ran
 

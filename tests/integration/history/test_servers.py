@@ -13,11 +13,8 @@ import pytest
 from dkronpy.history.contract import HistoryError, Query
 from dkronpy.history.mongodb.history import MongoHistory
 from dkronpy.history.mongodb.tables import MongoTables
-from dkronpy.history.mysql.connection import MysqlConnection
-from dkronpy.history.mysql.history import MysqlHistory
-from dkronpy.history.postgresql.connection import PostgresConnection
-from dkronpy.history.postgresql.history import PostgresHistory
-from dkronpy.history.postgresql.tables import PostgresTables
+from dkronpy.history.mysql.history import MysqlConnection, MysqlHistory
+from dkronpy.history.postgresql.history import PostgresConnection, PostgresHistory, PostgresTables
 from dkronpy.history.server import HistoryAway, ServerHistory
 from dkronpy.history.sql.tables import SqlTables
 from dkronpy.model.execution import State
@@ -49,7 +46,7 @@ async def history(request: pytest.FixtureRequest) -> AsyncGenerator[Borrowed]:
 async def test_an_unreachable_server(
     kind: type[Any], caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("dkronpy.history.mongodb.client.CONNECT_TIMEOUT", 0.3)
+    monkeypatch.setattr("dkronpy.history.mongodb.history.CONNECT_TIMEOUT", 0.3)
     history: ServerHistory[Any] = kind(URLS[kind].format(f"127.0.0.1:{free_port()}"))
     await history.open()
     for work in (history.write([ran("a", T0)], []), history.query(Query())):

@@ -13,9 +13,8 @@ from dkronpy.history.contract import DayCount, HistoryError, HistoryFull, Query,
 from dkronpy.history.store.history import StoreHistory
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.figures import Figures, JobFigures
-from dkronpy.store.contract import MAX_BYTES, MAX_PARTS, Put
+from dkronpy.store.contract import MAX_BYTES, MAX_PARTS, Put, StoreAccess
 from dkronpy.store.etcd.store import EtcdStore
-from dkronpy.store.options import StoreAccess
 from tests.integration.history.conftest import DAY, T0, idle, piece, ran
 from tests.support.etcd import Etcd
 from tests.support.memory_store import Fault, MemoryData, MemoryStore

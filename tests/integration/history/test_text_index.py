@@ -11,14 +11,12 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from dkronpy.history.contract import Query, Retention
-from dkronpy.history.cursor import Position, decode_cursor, encode_position
+from dkronpy.history.contract import Position, Query, Retention, decode_cursor, encode_position
 from dkronpy.history.output import store_chunks
 from dkronpy.history.recording import write_executions
 from dkronpy.history.search import Criteria, filtered, search
 from dkronpy.history.sql.tables import SqlTables
-from dkronpy.history.sqlite.connection import SqliteConnection
-from dkronpy.history.sqlite.history import SqliteHistory, _result
+from dkronpy.history.sqlite.history import SqliteConnection, SqliteHistory, _result
 from dkronpy.model.execution import State
 from tests.integration.history.conftest import HISTORIES, T0, InPostgres, making, piece, ran, sqlite
 
@@ -230,9 +228,7 @@ async def test_indexes_the_history_of_a_release(released: Path, monkeypatch: pyt
 async def test_a_database_that_rejects_the_index(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(
-        "dkronpy.history.postgresql.migration.WORDS", "CREATE TABLE output_words (); SELECT forbidden()"
-    )
+    monkeypatch.setattr("dkronpy.history.postgresql.schema.WORDS", "CREATE TABLE output_words (); SELECT forbidden()")
     monkeypatch.setattr(InPostgres, "spare", [])
     with making(HISTORIES["postgresql"]) as opened:
         monkeypatch.setattr(InPostgres, "empty", AsyncMock())

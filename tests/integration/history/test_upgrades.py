@@ -9,8 +9,7 @@ import asyncpg
 import pytest
 
 from dkronpy.history.contract import HistoryError, Query
-from dkronpy.history.mysql.connection import MysqlConnection, connect_options
-from dkronpy.history.mysql.history import MysqlHistory
+from dkronpy.history.mysql.history import MysqlConnection, MysqlHistory, connect_options
 from dkronpy.history.mysql.schema import MIGRATIONS as MYSQL
 from dkronpy.history.postgresql.history import PostgresHistory
 from dkronpy.history.postgresql.schema import MIGRATIONS as POSTGRESQL

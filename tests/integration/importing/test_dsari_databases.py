@@ -16,9 +16,8 @@ import asyncpg
 import pytest
 from pymongo import MongoClient
 
-from dkronpy.history.mysql.connection import connect_options
-from dkronpy.importing.dsari_database import read_rows
-from dkronpy.importing.dsari_runs import COLUMNS, Run, Runs
+from dkronpy.history.mysql.history import connect_options
+from dkronpy.importing.dsari_runs import COLUMNS, Run, Runs, read_rows
 from tests.support.databases import MariaDb, MongoDb, Postgres, fresh
 from tests.support.dsari_data import ZONE, DsariHome
 from tests.support.servers import shared

@@ -13,8 +13,8 @@ import pytest
 
 from dkronpy.client import ClientError
 from dkronpy.importing.bolt import entries
+from dkronpy.importing.dkron_sources import read_boltdb
 from dkronpy.importing.dump import DumpError
-from dkronpy.importing.files import read_boltdb
 from dkronpy.importing.stores import KINDS, Access, read_store
 from dkronpy.store.contract import Put
 from tests.support.consul import Consul

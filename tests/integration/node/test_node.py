@@ -15,15 +15,16 @@ import pytest
 
 from dkronpy.leader.connections import LocalSession, keep_local_session
 from dkronpy.leader.sessions import Session
-from dkronpy.model.description import Description
 from dkronpy.model.execution import State
-from dkronpy.model.order import Ended, Order
-from dkronpy.model.session import (
+from dkronpy.model.options import Description
+from dkronpy.model.order import (
     START_LEASE,
     Attach,
+    Ended,
     Inventory,
     LeaseGrant,
     LeaseRequest,
+    Order,
     Orders,
     OutputPart,
     OutputStored,

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.model.packaged import NOTIFIERS
-from dkronpy.notify.errors import NotSent
+from dkronpy.model.processors import NOTIFIERS
+from dkronpy.notify.http import NotSent
 from dkronpy.plugins.packaged import learn
 from tests.support.notifying import World, failed, notification
 from tests.support.packages import install

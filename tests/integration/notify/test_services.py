@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from dkronpy.notify.errors import NotSent
+from dkronpy.notify.http import NotSent
 from tests.support.notifying import World, failed, notification
 from tests.support.receiver import Receiver, receiver
 

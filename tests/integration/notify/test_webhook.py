@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dkronpy.notify import http
-from dkronpy.notify.errors import NotSent
+from dkronpy.notify.http import NotSent
 from tests.support.notifying import World, failed, notification
 from tests.support.receiver import Receiver, receiver
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from dkronpy.model import processors
-from dkronpy.model.packaged import PROCESSORS
+from dkronpy.model.processors import PROCESSORS
 from dkronpy.plugins.packaged import learn
 from tests.integration.reports.test_processors import Server, history, start  # noqa: F401
 from tests.support.packages import install

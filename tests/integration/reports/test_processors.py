@@ -19,11 +19,11 @@ from dkronpy.history.contract import HistoryError, Output
 from dkronpy.history.sqlite.history import SqliteHistory
 from dkronpy.model.execution import Execution, OutputChunk, State
 from dkronpy.model.job import Job
-from dkronpy.reports import sender
+from dkronpy.reports import receivers
 from dkronpy.reports.processors import fluent, syslog
-from dkronpy.reports.processors.long_outputs import LongOutputs
+from dkronpy.reports.processors.result import LongOutputs
 from dkronpy.reports.processors.running import Processors
-from dkronpy.reports.sender import ReportSender
+from dkronpy.reports.receivers import ReportSender
 from tests.integration.reports.test_reporter import JOB, Bench, ended, running
 from tests.support.fluentd import fluentd
 from tests.support.mail_server import mail_server
@@ -79,7 +79,7 @@ async def history(tmp_path: Path) -> AsyncGenerator[SqliteHistory]:
 @pytest.fixture
 def start(history: SqliteHistory, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., Server]:
     """Start a server with these settings. Failed deliveries are repeated at once."""
-    monkeypatch.setattr(sender, "WAITS", (0.0,))
+    monkeypatch.setattr(receivers, "WAITS", (0.0,))
     monkeypatch.setenv("HOME", str(tmp_path))
     return lambda **settings: Server(history, {"data_dir": tmp_path, **settings})
 

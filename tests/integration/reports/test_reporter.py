@@ -19,7 +19,7 @@ from dkronpy.model.order import Started
 from dkronpy.model.records import Cursor
 from dkronpy.planning.board import Board, Snapshot
 from dkronpy.planning.plan import plan
-from dkronpy.reports import sender
+from dkronpy.reports import receivers
 from dkronpy.reports.reporter import Reporter
 from tests.support.mail_server import mail_server
 from tests.support.memory_history import MemoryHistory
@@ -90,7 +90,7 @@ def web():
 @pytest.fixture
 def quick(monkeypatch):
     """Short waits between attempts."""
-    monkeypatch.setattr(sender, "WAITS", (0.01, 0.02))
+    monkeypatch.setattr(receivers, "WAITS", (0.01, 0.02))
 
 
 def hook(web, payload="{{.JobName}} {{.Success}} {{.Output}}"):
@@ -185,7 +185,7 @@ async def test_a_failing_receiver_gets_a_few_attempts(web, quick, caplog):
 
 
 async def test_a_hanging_receiver_delays_no_other(web, monkeypatch):
-    monkeypatch.setattr(sender, "MAX_WAITING", 15)
+    monkeypatch.setattr(receivers, "MAX_WAITING", 15)
     executions = [ended(node=f"n{number}") for number in range(20)]
     with receiver() as slow:
         slow.hanging = True
@@ -197,7 +197,7 @@ async def test_a_hanging_receiver_delays_no_other(web, monkeypatch):
             await bench.until(lambda: len(web.requests) == 20)
             await bench.until(lambda: len(bench.reported) == 5)
             assert bench.counts["webhook", "given_up"] == 5
-            assert len(slow.requests) <= sender.PLACES
+            assert len(slow.requests) <= receivers.PLACES
             slow.hanging = False
             await bench.until(lambda: len(bench.reported) == 20)
         assert bench.counts["webhook", "delivered"] == 15

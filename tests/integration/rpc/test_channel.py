@@ -12,9 +12,8 @@ import pytest
 from aiohttp import ClientError, web
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.rpc.auth import NONCE_BYTES
-from dkronpy.rpc.channel import Channel, ChannelError, Hello, Welcome, answer, converse, greet
-from dkronpy.rpc.server import PROTOCOL_NEWEST, PROTOCOL_OLDEST, websocket_handler
+from dkronpy.rpc.channel import NONCE_BYTES, Channel, ChannelError, Hello, Welcome, answer, converse, greet
+from dkronpy.rpc.tls import PROTOCOL_NEWEST, PROTOCOL_OLDEST, websocket_handler
 
 OLD, NEW, OTHER = (os.urandom(16) for _ in range(3))
 

@@ -9,7 +9,7 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from dkronpy.rpc.dialer import Dialer, open_session
-from dkronpy.rpc.server import websocket_handler
+from dkronpy.rpc.tls import websocket_handler
 
 
 async def test_keeps_connections_to_hundreds_of_nodes() -> None:

@@ -16,8 +16,7 @@ from aiohttp import ClientSession, web
 from dkronpy.agent.listening import listen
 from dkronpy.rpc.channel import Channel, ChannelError, answer, greet
 from dkronpy.rpc.dialer import Dialer
-from dkronpy.rpc.server import HELLO, build, websocket_handler
-from dkronpy.rpc.tls import Tls, load
+from dkronpy.rpc.tls import HELLO, Tls, build, load, websocket_handler
 from tests.support.certificates import Authority, make_certificates
 from tests.support.processes import HOST, free_port
 

@@ -16,9 +16,8 @@ import pytest
 from dkronpy.model.execution import State
 from dkronpy.model.order import Ended, Grown, Started
 from dkronpy.node.runner_client import RunnerClient
-from dkronpy.runner.connection import RunnerError
 from dkronpy.runner.journal import Journal, Spawned
-from dkronpy.runner.protocol import LONGEST
+from dkronpy.runner.protocol import LONGEST, RunnerError
 from dkronpy.runner.spool import spool_name
 from tests.integration.runner.conftest import Agent, alive, fifo, pidfd, release, until
 from tests.support.small_disk import mounted
@@ -359,12 +358,12 @@ async def test_garbage_on_the_socket_does_not_stop_the_runner(agent: Agent, garb
 
 
 async def test_a_newer_agent_uses_the_common_version(agent: Agent, monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr("dkronpy.runner.connection.VERSIONS", (1, 2, 3))
+    monkeypatch.setattr("dkronpy.runner.protocol.VERSIONS", (1, 2, 3))
     newer = Agent(agent.spool)
     await newer.connect()
     assert (await newer.run("echo old")).tail == b"old\n"
     await newer.runner.close()
-    monkeypatch.setattr("dkronpy.runner.connection.VERSIONS", (2, 3))
+    monkeypatch.setattr("dkronpy.runner.protocol.VERSIONS", (2, 3))
     with pytest.raises(RunnerError, match="supports none of the protocol versions"):
         await RunnerClient.connect(agent.spool, lambda _: None, lambda: None)
 

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.store.options import StoreAccess
+from dkronpy.store.contract import StoreAccess
 from tests.support.servers import CALM
 from tests.support.stores import LOWEST, STORES, on
 

@@ -14,8 +14,7 @@ from dkronpy.agent.stores import make_store
 from dkronpy.config import Settings
 from dkronpy.store.consul import log as consul_log
 from dkronpy.store.consul.store import ConsulStore
-from dkronpy.store.contract import Delete, Guard, Put, TooLarge, Unavailable
-from dkronpy.store.options import StoreAccess
+from dkronpy.store.contract import Delete, Guard, Put, StoreAccess, TooLarge, Unavailable
 from tests.support.certificates import make_certificates
 from tests.support.consul import Consul, relay
 from tests.support.processes import HOST, free_port

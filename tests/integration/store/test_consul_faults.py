@@ -22,11 +22,11 @@ from dkronpy.store.contract import (
     Guard,
     OutcomeUnknown,
     Put,
+    StoreAccess,
     StoreError,
     StoreFull,
     Unavailable,
 )
-from dkronpy.store.options import StoreAccess
 from tests.support.consul import Consul, relay, running_cluster
 from tests.support.machine import measured
 from tests.support.proxy import Proxy

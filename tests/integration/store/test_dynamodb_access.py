@@ -13,11 +13,21 @@ from botocore.exceptions import ClientError
 
 from dkronpy.agent.stores import make_store
 from dkronpy.config import Settings
-from dkronpy.store.contract import Compacted, Delete, Entry, Event, Guard, Put, StoreError, TooLarge, Unavailable
-from dkronpy.store.dynamodb.access import Place, message, parse_place
+from dkronpy.store.contract import (
+    Compacted,
+    Delete,
+    Entry,
+    Event,
+    Guard,
+    Put,
+    StoreAccess,
+    StoreError,
+    TooLarge,
+    Unavailable,
+)
 from dkronpy.store.dynamodb.batch import MAX_KEY
+from dkronpy.store.dynamodb.client import Place, message, parse_place
 from dkronpy.store.dynamodb.store import DynamoDbStore
-from dkronpy.store.options import StoreAccess
 from tests.support.certificates import equip, make_certificates
 from tests.support.dynamodb import PASSWORD, USER, DynamoDb
 from tests.support.processes import HOST, free_port

@@ -11,11 +11,10 @@ import pytest
 
 from dkronpy.agent.stores import make_store
 from dkronpy.config import Settings
-from dkronpy.store.contract import MAX_PARTS, Put, TooLarge, Unavailable
+from dkronpy.store.contract import MAX_PARTS, Put, StoreAccess, TooLarge, Unavailable
 from dkronpy.store.etcd.machines import Machines
 from dkronpy.store.etcd.store import EtcdStore
 from dkronpy.store.monitored import MonitoredStore
-from dkronpy.store.options import StoreAccess
 from tests.support.certificates import equip, make_certificates
 from tests.support.etcd import Etcd, encoded
 from tests.support.processes import HOST, free_port

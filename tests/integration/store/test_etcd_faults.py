@@ -17,12 +17,12 @@ from dkronpy.store.contract import (
     Guard,
     OutcomeUnknown,
     Put,
+    StoreAccess,
     StoreError,
     StoreFull,
     Unavailable,
 )
 from dkronpy.store.etcd.store import EtcdStore
-from dkronpy.store.options import StoreAccess
 from tests.support.etcd import Etcd, running_cluster
 from tests.support.machine import measured
 from tests.support.proxy import Proxy

@@ -12,11 +12,9 @@ import pytest
 
 from dkronpy.agent.stores import make_store
 from dkronpy.config import Settings
-from dkronpy.store.contract import Put, Unavailable
-from dkronpy.store.options import StoreAccess
-from dkronpy.store.redis.machines import machine_at, unusable
+from dkronpy.store.contract import Put, StoreAccess, Unavailable
+from dkronpy.store.redis.machines import Machine, machine_at, unusable
 from dkronpy.store.redis.store import RedisStore
-from dkronpy.store.redis.wire import Machine
 from tests.support.certificates import equip, make_certificates
 from tests.support.processes import HOST, free_port
 from tests.support.redis import Redis, Sentinel, running_cluster, running_pair

@@ -16,11 +16,11 @@ from dkronpy.store.contract import (
     Guard,
     OutcomeUnknown,
     Put,
+    StoreAccess,
     StoreError,
     StoreFull,
     Unavailable,
 )
-from dkronpy.store.options import StoreAccess
 from dkronpy.store.redis import data as redis_data
 from dkronpy.store.redis.store import RedisStore
 from tests.support.processes import until

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.store.change_feed import MAX_BEHIND
 from dkronpy.store.contract import Compacted, Conflict, Delete, Entry, Guard, Put, Unavailable
 from dkronpy.store.embedded.store import SqliteStore
+from dkronpy.store.watches import MAX_BEHIND
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -13,8 +13,7 @@ import pytest
 
 from dkronpy.agent.stores import make_store
 from dkronpy.config import Settings
-from dkronpy.store.contract import MAX_BYTES, MAX_PARTS, Guard, Put, TooLarge, Unavailable
-from dkronpy.store.options import StoreAccess
+from dkronpy.store.contract import MAX_BYTES, MAX_PARTS, Guard, Put, StoreAccess, TooLarge, Unavailable
 from dkronpy.store.zookeeper.store import ZooKeeperStore
 from tests.support.certificates import make_certificates
 from tests.support.processes import HOST, free_port

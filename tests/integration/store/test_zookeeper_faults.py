@@ -22,10 +22,10 @@ from dkronpy.store.contract import (
     Guard,
     OutcomeUnknown,
     Put,
+    StoreAccess,
     StoreFull,
     Unavailable,
 )
-from dkronpy.store.options import StoreAccess
 from dkronpy.store.zookeeper import tree
 from dkronpy.store.zookeeper.replica import Replica
 from dkronpy.store.zookeeper.session import Lost

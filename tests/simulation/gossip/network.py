@@ -12,10 +12,9 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from functools import lru_cache
 
+from dkronpy.gossip.codec.framing import PushPull, StreamReader, make_packet, make_stream
 from dkronpy.gossip.codec.messages import Address, Message, decode_message
-from dkronpy.gossip.codec.packet import make_packet
-from dkronpy.gossip.codec.stream import PushPull, StreamReader, make_stream
-from dkronpy.gossip.effects import (
+from dkronpy.gossip.context import (
     Effect,
     EventReceived,
     LeaveDone,
@@ -27,8 +26,8 @@ from dkronpy.gossip.effects import (
 )
 from dkronpy.gossip.profile import LAN, Profile
 from dkronpy.gossip.serf.serf import Serf
-from dkronpy.model.duration import SECOND
 from dkronpy.model.member import MemberStatus
+from dkronpy.model.units import SECOND
 
 MS = SECOND // 1000
 

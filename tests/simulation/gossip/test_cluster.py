@@ -7,10 +7,10 @@ import random
 import pytest
 
 from dkronpy.gossip.codec.messages import Address
-from dkronpy.gossip.effects import LeaveDone, NameLost, QueryAcked, QueryAnswered, QueryClosed
+from dkronpy.gossip.context import LeaveDone, NameLost, QueryAcked, QueryAnswered, QueryClosed
 from dkronpy.gossip.profile import LAN, LOCAL, WAN, Profile
-from dkronpy.model.duration import SECOND
 from dkronpy.model.member import MemberStatus
+from dkronpy.model.units import SECOND
 from tests.conftest import FULL
 from tests.simulation.gossip.network import MS, Network, SimNode
 

@@ -15,8 +15,8 @@ import pytest
 
 from dkronpy.agent import activity_log
 from dkronpy.agent.activity_log import ActivityLog
-from dkronpy.agent.resources import StartError
-from dkronpy.catalog.archived_store import ArchivedStore
+from dkronpy.agent.startup import StartError
+from dkronpy.catalog.acts import ArchivedStore
 from dkronpy.catalog.controls import Controls
 from dkronpy.model.activity import Act
 from dkronpy.store.contract import Unavailable

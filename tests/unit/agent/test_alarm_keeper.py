@@ -8,8 +8,8 @@ from contextlib import AsyncExitStack, asynccontextmanager
 
 import pytest
 
-from dkronpy.agent.watchdog.alarm_keeper import GONE, OVER, AlarmKeeper, Fault
-from dkronpy.catalog.alarms import Alarms
+from dkronpy.agent.watchdog.alarms import GONE, OVER, AlarmKeeper, Fault
+from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.keys import Keys
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.model.notification import Alarm

@@ -9,12 +9,12 @@ import pytest
 
 from dkronpy.agent import executors
 from dkronpy.agent.executors import Executors
-from dkronpy.agent.identity import tags_of
+from dkronpy.agent.startup import tags_of
 from dkronpy.config import load
 from dkronpy.executors import found
 from dkronpy.executors.found import Installed
-from dkronpy.model.description import Description
 from dkronpy.model.member import Member, MemberStatus
+from dkronpy.model.options import Description
 
 
 def settings(*options):

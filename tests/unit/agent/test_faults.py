@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.agent.watchdog.faults import LONG_PAUSE, cluster_faults, failing_channels, overdue_fires, server_faults
+from dkronpy.agent.watchdog.alarms import LONG_PAUSE, cluster_faults, failing_channels, overdue_fires, server_faults
 from dkronpy.model.member import Member, MemberStatus
 from dkronpy.model.notification import Notification
 from dkronpy.model.records import Pause

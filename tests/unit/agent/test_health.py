@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.agent.health import PATIENCE, Health
+from dkronpy.agent.status import PATIENCE, Health
 
 
 def test_only_lasting_faults_are_issues(caplog: pytest.LogCaptureFixture) -> None:

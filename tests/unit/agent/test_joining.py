@@ -8,8 +8,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from dkronpy.agent import joining
-from dkronpy.agent.resources import StartError
+from dkronpy.agent import startup
+from dkronpy.agent.startup import StartError
 from dkronpy.config import Settings
 
 
@@ -21,7 +21,7 @@ class Lonely:
         self.there = there
         self.tries: list[float] = []
         loop = SimpleNamespace(time=lambda: self.now)
-        monkeypatch.setattr(joining, "asyncio", SimpleNamespace(sleep=self._sleep, get_running_loop=lambda: loop))
+        monkeypatch.setattr(startup, "asyncio", SimpleNamespace(sleep=self._sleep, get_running_loop=lambda: loop))
 
     async def _sleep(self, seconds: float) -> None:
         self.now += seconds
@@ -38,13 +38,13 @@ def settings(folder: Path, **given: object) -> Settings:
 
 async def test_retries_become_slower(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     lonely = Lonely(monkeypatch, there=70)
-    await joining.join(lonely, settings(tmp_path))
+    await startup.join(lonely, settings(tmp_path))
     assert lonely.tries == [0, 0.5, 1.5, 3.5, 7.5, 15.5, 31.5, 61.5, 91.5]
 
 
 async def test_retries_are_never_slower_than_the_interval(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     lonely = Lonely(monkeypatch, there=3)
-    await joining.join(lonely, settings(tmp_path, retry_interval="1s"))
+    await startup.join(lonely, settings(tmp_path, retry_interval="1s"))
     assert lonely.tries == [0, 0.5, 1.5, 2.5, 3.5]
 
 
@@ -53,5 +53,5 @@ async def test_quick_first_retries_do_not_count_towards_retry_max(
 ) -> None:
     lonely = Lonely(monkeypatch)
     with pytest.raises(StartError, match="could not join any node in 3 attempts"):
-        await joining.join(lonely, settings(tmp_path, retry_max=3))
+        await startup.join(lonely, settings(tmp_path, retry_max=3))
     assert lonely.now == 61.5

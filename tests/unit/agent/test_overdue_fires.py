@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.agent.watchdog.overdue_fires import LATE, OverdueFires
+from dkronpy.agent.watchdog.watchdog import LATE, OverdueFires
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.history.contract import HistoryError
@@ -15,7 +15,7 @@ from dkronpy.model.execution import Execution, State
 from dkronpy.model.figures import RunMark
 from dkronpy.model.job import Early, Job, JobState
 from dkronpy.model.records import Cursor, Pause, RunRecord, Sweep
-from dkronpy.planning.early import pack
+from dkronpy.planning.exclusions import pack
 from dkronpy.store.contract import Event
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryStore

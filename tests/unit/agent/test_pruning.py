@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from dkronpy.history.contract import Retention
-from dkronpy.leader.pruning import trusted_limits
-from dkronpy.model.duration import SECOND
+from dkronpy.leader.upkeep import trusted_limits
 from dkronpy.model.retention import NO_LIMIT
+from dkronpy.model.units import SECOND
 
 MINUTE, HOUR, DAY = 60 * SECOND, 3600 * SECOND, 86_400 * SECOND
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from dkronpy.agent.watchdog.standstill import ALARM, LASTING, OVER, TAKE_OVER, Standstill, StandstillReporter
-from dkronpy.catalog.alarms import Alarms
+from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.model.channel import Channel, ChannelRecord

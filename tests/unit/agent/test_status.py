@@ -12,11 +12,11 @@ from dkronpy.agent import status
 from dkronpy.agent.status import log_cluster, log_node
 from dkronpy.api.job_json import JobJson
 from dkronpy.catalog.keys import encode
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.job import Job
 from dkronpy.model.order import ExecutionStatus
 from dkronpy.model.records import TriggerRecord
+from dkronpy.model.units import SECOND
 from dkronpy.store.contract import Put
 from tests.support.api_node import ApiNode, api_node
 

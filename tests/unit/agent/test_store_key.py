@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.agent.resources import StartError
-from dkronpy.agent.store_key import NAME, store_key
+from dkronpy.agent.startup import StartError
+from dkronpy.agent.stores import NAME, store_key
 
 
 def test_the_key_is_made_once_and_private(tmp_path: Path) -> None:

@@ -19,7 +19,7 @@ import sys
 sys.modules |= dict.fromkeys(sys.argv[2::2])
 from dkronpy.agent.stores import make_store
 from dkronpy.config import load
-from dkronpy.agent.resources import StartError
+from dkronpy.agent.startup import StartError
 for backend in sys.argv[1::2]:
     try:
         make_store(load(["--server", f"--backend={backend}", "--backend-machine=a:1"], {}, search=[]).settings)

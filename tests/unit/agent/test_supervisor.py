@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.agent.systemd import Systemd
+from dkronpy.agent.status import Systemd
 
 
 def test_notifies_an_abstract_socket(tmp_path: Path) -> None:

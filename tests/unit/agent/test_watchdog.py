@@ -10,7 +10,7 @@ from typing import Any, cast
 import pytest
 
 from dkronpy.agent.watchdog.watchdog import IDLE, Surroundings, Watchdog
-from dkronpy.model.duration import SECOND
+from dkronpy.model.units import SECOND
 
 NOW = 1_800_000_000 * SECOND
 

@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 
 from dkronpy.api.definitions import checked_job, merge, merged, warnings_of
 from dkronpy.model import executors
-from dkronpy.model.description import Description, Option, OptionType
 from dkronpy.model.fields import SpecError
+from dkronpy.model.options import Description, Option, OptionType
 
 JOB: dict[str, Any] = {
     "name": "a",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dkronpy.api.explain_words import standing
 from dkronpy.model.dependency import Dependency, Parent
-from dkronpy.model.parent_run import ParentRun
+from dkronpy.model.execution import ParentRun
 
 
 def test_the_oldest_run_of_each_parent_counts() -> None:

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.api.last_lines import last_line
+from dkronpy.api.executions import last_line
 
 
 @pytest.mark.parametrize(

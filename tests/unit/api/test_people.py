@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from multidict import CIMultiDict
 
-from dkronpy.api.errors import Problem
+from dkronpy.api.answers import Problem
 from dkronpy.api.sign_in.people import Person, by_proxy
 from dkronpy.config import Settings, load
 

@@ -6,8 +6,8 @@ import msgspec
 import pytest
 
 from dkronpy.catalog.controls import Controls
-from dkronpy.catalog.errors import JobNotFound
 from dkronpy.catalog.keys import encode
+from dkronpy.catalog.writing import JobNotFound
 from dkronpy.model.job import Job
 from dkronpy.store.contract import Delete, Put
 from tests.support.memory_store import MemoryData

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from dkronpy.client import Client, Conflict, NotFound, Refused, Unavailable, Unreachable, waiting
+from dkronpy.client import Client, Conflict, NotFound, Refused, Unavailable, Unreachable, transport
 from tests.support.fake_api import Answer, FakeServer, Request, make_execution, make_job, make_run, problem
 
 
@@ -185,7 +185,7 @@ def test_following_without_an_end_is_an_error(server: FakeServer, client: Client
 
 def test_waits_until_the_run_has_ended(server: FakeServer, client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     """The server restarts in between."""
-    monkeypatch.setattr(waiting, "_RETRY", 0.0)
+    monkeypatch.setattr(transport, "_RETRY", 0.0)
     ended = make_run("a", 5, make_execution("a", 5))
     waits, runs = (make_run("a", 5, state=state) for state in ("waiting", "running"))
     looks = [waits, problem(503, "the node is stopping"), Answer(b"{", cut=9), runs, ended, ended]
@@ -203,7 +203,7 @@ def test_waiting_has_a_time_limit(server: FakeServer, client: Client) -> None:
 
 
 def test_waiting_ends_without_an_answer(server: FakeServer, client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(waiting, "PATIENCE", 0.0)
+    monkeypatch.setattr(transport, "PATIENCE", 0.0)
     server.on("GET", "/v1/jobs/a/runs/5", problem(503, "there is no leader"))
     with pytest.raises(Unavailable):
         client.wait("a", 5)

@@ -20,9 +20,9 @@ from typing import Any
 import pytest
 
 from dkronpy import __version__
-from dkronpy.cli import tail
+from dkronpy.cli import logs
 from dkronpy.cli.commands import build_parser
-from dkronpy.client import Client, Unreachable, waiting
+from dkronpy.client import Client, Unreachable, transport
 from tests.support.fake_api import (
     Answer,
     FakeServer,
@@ -63,7 +63,7 @@ def test_job_list_imports_only_what_it_needs(server: FakeServer) -> None:
             f"dkronpy.client.{name}"
             for name in ("api", "certificates", "connection", "encoding", "errors", "pieces", "transport", "waiting")
         ),
-        "dkronpy.model.duration",
+        "dkronpy.model.units",
     }
     heavy = {"aiohttp", "asyncio", "email", "msgspec", "pydantic", "ssl", "subprocess", "yaml"}
     if sys.version_info < (3, 14):  # argparse needs it since then
@@ -460,7 +460,7 @@ def test_run_and_wait(dkron: Dkron, server: FakeServer, state: str, code: int) -
 def test_waiting_ends_if_the_server_stays_down(
     dkron: Dkron, server: FakeServer, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(waiting, "PATIENCE", 0.0)
+    monkeypatch.setattr(transport, "PATIENCE", 0.0)
     run_server(server, problem(503, "there is no leader"))
     assert dkron("job", "run", "a", "--wait").code == 4
 
@@ -497,7 +497,7 @@ def test_an_execution_is_found_with_or_without_its_job(
 
 
 def test_following_resumes_where_it_stopped(dkron: Dkron, server: FakeServer, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(waiting, "_RETRY", 0.0)
+    monkeypatch.setattr(transport, "_RETRY", 0.0)
     parts = iter(
         [
             Answer(sse(("output", '{"offset": 0, "data": "ä"}', "2"))),
@@ -532,7 +532,7 @@ def test_tail_of_a_job_without_runs_is_3(dkron: Dkron, server: FakeServer) -> No
 
 
 def test_tail_of_all_running_executions(dkron: Dkron, server: FakeServer, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(tail, "_INTERVAL", 0.0)
+    monkeypatch.setattr(logs, "_INTERVAL", 0.0)
     written = {"a": b"one\ntw", "b": b"x"}
     a, b = (make_execution(job, group, state="running") for job, group in (("a", 5), ("b", 6)))
     looks = iter([[a], [a, b], [], None])

@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.client.certificates import Certificates
 from dkronpy.client.connection import BrokenResponse, Connection
+from dkronpy.client.values import Certificates
 from tests.support.certificates import Authority
 
 

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.config import ConfigError, load
-from dkronpy.config.dkron_keys import IGNORED
+from dkronpy.config.keys import IGNORED
 from dkronpy.config.settings import KEYS
 from dkronpy.config.tokens import read_tokens
 

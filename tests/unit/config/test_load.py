@@ -23,12 +23,11 @@ from dkronpy.config import (
     load,
     reloaded,
 )
-from dkronpy.config.dkron_keys import IGNORED, IGNORED_SWITCHES
-from dkronpy.config.keys import Kind
+from dkronpy.config.keys import IGNORED, IGNORED_SWITCHES, Kind
 from dkronpy.config.loading import CONFIG
 from dkronpy.config.settings import KEYS
-from dkronpy.model.duration import parse_duration
 from dkronpy.model.retention import MOST_RUNS, NO_LIMIT
+from dkronpy.model.units import parse_duration
 
 KEY = base64.b64encode(bytes(range(16))).decode()
 DOCS = Path(__file__).parents[3] / "docs" / "configuration.md"

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from dkronpy.dsari.config import parse
 from dkronpy.dsari.config_files import default_directory, read, signature
 from dkronpy.dsari.jobs import load
-from dkronpy.dsari.problems import InvalidConfig
+from dkronpy.dsari.values import InvalidConfig
 from dkronpy.model.executors import parse as parse_executor
 from dkronpy.model.job import Concurrency, Hash, Job
 from dkronpy.model.shell import ShellConfig

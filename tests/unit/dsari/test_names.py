@@ -10,7 +10,7 @@ import pytest
 
 from dkronpy.dsari.config import parse
 from dkronpy.dsari.config_files import Merged
-from dkronpy.dsari.names import unique_names
+from dkronpy.dsari.jobs import unique_names
 from dkronpy.model.job import Job
 
 FAMILY = ["web-backup", "web.backup", "Web Backup", "web backup", "web-backup-2", "WEB.BACKUP", "web-backup-x"]

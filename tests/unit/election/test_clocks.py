@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dkronpy.election.clocks import VALID, Clocks, Jumps
-from dkronpy.model.duration import SECOND
+from dkronpy.model.units import SECOND
 from dkronpy.rpc.channel import Offset
 
 

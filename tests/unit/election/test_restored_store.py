@@ -9,13 +9,11 @@ import pytest
 
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.mirror import EMPTY, Mirror
-from dkronpy.election.claims import Outdated, claim
-from dkronpy.election.recovery import write_back
-from dkronpy.model.backfill import Backfill, BackfillPolicy, BackfillProgress
-from dkronpy.model.duration import SECOND
+from dkronpy.election.claims import Outdated, claim, write_back
 from dkronpy.model.execution import Execution
 from dkronpy.model.job import Job, JobState
-from dkronpy.model.records import Cursor, RunRecord, TriggerRecord
+from dkronpy.model.records import Backfill, BackfillPolicy, BackfillProgress, Cursor, RunRecord, TriggerRecord
+from dkronpy.model.units import SECOND
 from dkronpy.store.contract import Delete, Put
 from tests.support.memory_store import MemoryStore
 from tests.support.virtual_time import run

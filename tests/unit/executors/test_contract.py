@@ -15,8 +15,8 @@ import pytest
 from dkronpy.executors import Command, Duration, Executor, ExecutorOptions, Failed, Size, found
 from dkronpy.executors.contract import missing_package
 from dkronpy.model import executors
-from dkronpy.model.description import Option, OptionType
 from dkronpy.model.job import parse_job
+from dkronpy.model.options import Option, OptionType
 from dkronpy.model.order import Order
 from dkronpy.plugins.found import EXECUTORS, offered
 

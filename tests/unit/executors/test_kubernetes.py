@@ -11,11 +11,9 @@ from dkronpy.executors import found
 from dkronpy.executors.contract import Context
 from dkronpy.executors.kubernetes import cluster
 from dkronpy.executors.kubernetes import pod as pods
-from dkronpy.executors.kubernetes.log import Position
-from dkronpy.executors.kubernetes.manifest import LEASE, deadline, from_image, manifest, new_name
-from dkronpy.executors.kubernetes.options import KubernetesOptions
-from dkronpy.executors.kubernetes.pod import End
-from dkronpy.executors.kubernetes.template import read_template
+from dkronpy.executors.kubernetes.following import LEASE, deadline, from_image, manifest, new_name
+from dkronpy.executors.kubernetes.options import KubernetesOptions, read_template
+from dkronpy.executors.kubernetes.pod import End, Position
 from dkronpy.model import executors
 from dkronpy.model.job import parse_job
 

@@ -9,10 +9,7 @@ import pytest
 
 from dkronpy.executors import Context, Failed, found
 from dkronpy.executors.sql import executor
-from dkronpy.executors.sql.condition import Check, parse_condition
-from dkronpy.executors.sql.executor import Sql
-from dkronpy.executors.sql.options import SqlOptions
-from dkronpy.executors.sql.output import FORMATS
+from dkronpy.executors.sql.executor import FORMATS, Check, Sql, SqlOptions, parse_condition
 
 ROWS = [
     (1, "a", None, b"\x00\xff", Decimal("1.50")),

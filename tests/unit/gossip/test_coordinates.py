@@ -10,7 +10,7 @@ import pytest
 from dkronpy.gossip.codec.msgpack import CodecError, pack
 from dkronpy.gossip.codec.records import encode
 from dkronpy.gossip.serf.coordinates import Coordinate, LocalCoordinate
-from dkronpy.model.duration import SECOND
+from dkronpy.model.units import SECOND
 
 MS = SECOND // 1000
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.gossip.codec.keyring import Keyring
+from dkronpy.gossip.codec.framing import Keyring
 from dkronpy.gossip.codec.messages import Address
-from dkronpy.gossip.errors import GossipError
+from dkronpy.gossip.context import GossipError
 from dkronpy.gossip.files import Files, Remembered
 from dkronpy.gossip.serf.serf import Clocks
 

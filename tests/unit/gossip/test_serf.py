@@ -11,10 +11,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from dkronpy.gossip.codec.keyring import Keyring
+from dkronpy.gossip.codec.framing import Keyring, make_packet, read_packet
 from dkronpy.gossip.codec.messages import Address, Alive, Dead, Ping, User, decode_message, ip_bytes
 from dkronpy.gossip.codec.msgpack import CodecError, pack
-from dkronpy.gossip.codec.packet import make_packet, read_packet
 from dkronpy.gossip.codec.serf_messages import (
     JoinIntent,
     KeyRequest,
@@ -31,7 +30,7 @@ from dkronpy.gossip.codec.serf_messages import (
     encode_relay,
     encode_serf,
 )
-from dkronpy.gossip.effects import (
+from dkronpy.gossip.context import (
     EventReceived,
     KeyringChanged,
     LeaveDone,
@@ -44,12 +43,11 @@ from dkronpy.gossip.effects import (
     StartPushPull,
 )
 from dkronpy.gossip.profile import LAN
-from dkronpy.gossip.serf.lamport import LamportClock
-from dkronpy.gossip.serf.recent import KEPT, MAX_ITEMS, Recent
+from dkronpy.gossip.serf.lamport import KEPT, MAX_ITEMS, LamportClock, Recent
+from dkronpy.gossip.serf.members import TagsError, decode_tags, encode_tags
 from dkronpy.gossip.serf.serf import Clocks, Serf
-from dkronpy.gossip.serf.tags import TagsError, decode_tags, encode_tags
-from dkronpy.model.duration import SECOND
 from dkronpy.model.member import MemberStatus
+from dkronpy.model.units import SECOND
 from tests.conftest import FULL
 from tests.support.datagrams import mutated
 

@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from dkronpy.gossip.codec.framing import PushPull
 from dkronpy.gossip.codec.messages import (
     Ack,
     Address,
@@ -25,16 +26,13 @@ from dkronpy.gossip.codec.messages import (
     ip_bytes,
 )
 from dkronpy.gossip.codec.msgpack import CodecError
-from dkronpy.gossip.codec.stream import PushPull
-from dkronpy.gossip.context import Context
-from dkronpy.gossip.effects import Effect, SendPacket, StartPushPull, StreamPing
+from dkronpy.gossip.context import Context, Effect, SendPacket, StartPushPull, StreamPing
 from dkronpy.gossip.profile import LAN
-from dkronpy.gossip.swim.awareness import Awareness
-from dkronpy.gossip.swim.broadcasts import Broadcasts
 from dkronpy.gossip.swim.nodes import Node, Nodes
-from dkronpy.gossip.swim.scaling import push_pull_interval, retransmits, suspicion_left, suspicion_timeout
+from dkronpy.gossip.swim.outlet import Broadcasts, push_pull_interval, retransmits, suspicion_left, suspicion_timeout
+from dkronpy.gossip.swim.probing import Awareness
 from dkronpy.gossip.swim.swim import Swim
-from dkronpy.model.duration import SECOND
+from dkronpy.model.units import SECOND
 
 VSN = bytes((1, 5, 2, 2, 5, 4))
 ME = Address("10.0.0.1", 8946)

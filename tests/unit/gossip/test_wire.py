@@ -15,7 +15,21 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.gossip.codec import lzw
-from dkronpy.gossip.codec.keyring import Keyring, KeyringError
+from dkronpy.gossip.codec.framing import (
+    MAX_PACKET,
+    MAX_PARTS,
+    MAX_STREAM,
+    Keyring,
+    KeyringError,
+    PushPull,
+    StreamMessage,
+    StreamReader,
+    compressed,
+    make_compound,
+    make_packet,
+    make_stream,
+    read_packet,
+)
 from dkronpy.gossip.codec.messages import (
     Ack,
     Message,
@@ -28,9 +42,7 @@ from dkronpy.gossip.codec.messages import (
     encode_message,
 )
 from dkronpy.gossip.codec.msgpack import MAX_DEPTH, MAX_VALUES, CodecError, Incomplete, pack, unpack
-from dkronpy.gossip.codec.packet import MAX_PACKET, MAX_PARTS, compressed, make_compound, make_packet, read_packet
 from dkronpy.gossip.codec.serf_messages import decode_serf
-from dkronpy.gossip.codec.stream import MAX_STREAM, PushPull, StreamMessage, StreamReader, make_stream
 from tests.conftest import FULL
 from tests.support.datagrams import mutated
 

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from dkronpy.history.contract import HistoryError
-from dkronpy.history.turns import Turns
+from dkronpy.history.database import Turns
 
 
 async def test_a_write_cancelled_by_its_driver_does_not_block_others() -> None:

@@ -7,7 +7,7 @@ from itertools import pairwise
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.history.sql.words import parts_of, possible_spans, words_of
+from dkronpy.history.sql.statements import possible_spans, word_parts, words_of
 
 texts = st.lists(st.sampled_from([b"a", b"b", b"ab", b" ", b"\n", b"\t ", b"\xff", b"\xc3", b"\0", b"."])).map(b"".join)
 
@@ -18,7 +18,7 @@ def test_words_never_rule_out_a_text_that_is_there(outputs: list[bytes], data: s
     for output in outputs:
         start = data.draw(st.integers(0, len(output)))
         text = output[start : data.draw(st.integers(start, len(output)))]
-        assert all(part in words for part in parts_of(text)), text
+        assert all(part in words for part in word_parts(text)), text
 
 
 def test_words_rule_out_other_texts() -> None:
@@ -33,7 +33,7 @@ def test_words_rule_out_other_texts() -> None:
         (b"spaces", False),
         (b"space  Left", False),
     ):
-        assert all(part in words for part in parts_of(text)) is possible, text
+        assert all(part in words for part in word_parts(text)) is possible, text
 
 
 @given(

@@ -14,11 +14,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from dkronpy.importing.crontab import Crontab, read_crontabs
-from dkronpy.importing.crontab_users import has_users
+from dkronpy.importing.crontab_files import has_users
+from dkronpy.importing.crontab_matching import recorded
 from dkronpy.importing.mapped import Mapped
-from dkronpy.importing.recorded_crontab import recorded
-from dkronpy.model.duration import SECOND
 from dkronpy.model.times import parse_rfc3339
+from dkronpy.model.units import SECOND
 from dkronpy.schedule import local_zone
 from tests.support.readings import command_of, fires_here, kinds
 

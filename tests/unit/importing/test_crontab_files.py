@@ -9,8 +9,7 @@ import pytest
 from dkronpy.files.text import read_text
 from dkronpy.importing import crontab_files
 from dkronpy.importing.crontab import Crontab
-from dkronpy.importing.crontab_files import Given, crontab_of, find_crontabs
-from dkronpy.importing.crontab_users import has_users
+from dkronpy.importing.crontab_files import Given, crontab_of, find_crontabs, has_users
 
 
 @pytest.mark.parametrize(

@@ -11,10 +11,9 @@ from typing import Any
 
 import pytest
 
-from dkronpy.importing.dsari_executions import execution, executions
-from dkronpy.importing.dsari_output import OutputError, output_size
 from dkronpy.importing.dsari_runs import Run
-from dkronpy.model.requests.execution import MAX_OUTPUT
+from dkronpy.importing.dsari_transfer import OutputError, execution, executions, output_size
+from dkronpy.model.requests import MAX_OUTPUT
 
 
 def run(trigger: dict[str, Any] | None = None, data: dict[str, Any] | None = None) -> Run:

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.importing.dsari_place import find_place
+from dkronpy.importing.dsari import find_place
 
 
 @pytest.mark.parametrize(

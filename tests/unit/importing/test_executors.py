@@ -7,10 +7,10 @@ import pytest
 
 from dkronpy.client import NotFound
 from dkronpy.importing.changes import Kind
-from dkronpy.importing.executors import with_executors
 from dkronpy.importing.mapped import Mapped
+from dkronpy.importing.outlook import with_executors
 from dkronpy.model import executors
-from dkronpy.model.description import Description, Option
+from dkronpy.model.options import Description, Option
 
 
 class Server:

@@ -6,7 +6,7 @@ from typing import Any
 
 from dkronpy.api.definitions import checked_job
 from dkronpy.client import Client
-from dkronpy.importing.fires import FiresHere
+from dkronpy.importing.outlook import FiresHere
 from dkronpy.model.times import parse_rfc3339
 from tests.support.fake_api import FakeServer, Request, serving
 

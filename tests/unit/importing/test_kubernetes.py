@@ -11,14 +11,14 @@ from hypothesis import strategies as st
 
 from dkronpy.api.definitions import checked_job
 from dkronpy.executors.found import installed
-from dkronpy.executors.kubernetes.template import read_template
+from dkronpy.executors.kubernetes.options import read_template
 from dkronpy.files.documents import Number
 from dkronpy.importing.changes import Kind
 from dkronpy.importing.kubernetes import manifests, read_cron_jobs, with_former_names
 from dkronpy.importing.mapped import Mapped
-from dkronpy.model.duration import SECOND
 from dkronpy.model.executors import check
 from dkronpy.model.times import parse_rfc3339
+from dkronpy.model.units import SECOND
 from tests.support.readings import command_of, fires_here, kinds
 
 installed()

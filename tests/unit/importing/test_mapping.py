@@ -13,7 +13,7 @@ from dkronpy.importing.mapped import Mapped
 from dkronpy.importing.mapping import mapped
 from dkronpy.model.execution import State
 from dkronpy.model.names import name_for
-from dkronpy.model.requests.execution import parse_execution
+from dkronpy.model.requests import parse_execution
 from dkronpy.model.times import parse_rfc3339
 from tests.support.dkron_data import V1, V4_EXECUTIONS, V4_JOBS
 

@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from dkronpy.importing.nrpe import Options, read_nrpe
-from dkronpy.model.duration import SECOND
+from dkronpy.model.units import SECOND
 from tests.support.readings import command_of, kinds
 
 FILE = """\

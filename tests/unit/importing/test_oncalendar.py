@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from dkronpy.importing.mapped import Mapped
 from dkronpy.importing.oncalendar import Calendar, CalendarError, parse_calendar
-from dkronpy.model.duration import SECOND
+from dkronpy.model.units import SECOND
 from tests.support.readings import fires_here
 
 FIRES_BY_SYSTEMD = json.loads((Path(__file__).parent / "systemd_fires.json").read_text())

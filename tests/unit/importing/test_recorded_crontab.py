@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.importing.crontab import Crontab, read_crontabs
-from dkronpy.importing.recorded_crontab import recorded
+from dkronpy.importing.crontab_matching import recorded
 
 PROGRAM = "/usr/bin/dkron record"
 

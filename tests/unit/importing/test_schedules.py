@@ -7,9 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.importing.changes import Kind
-from dkronpy.importing.cron import fires
+from dkronpy.importing.dkron_schedules import fires, translated
 from dkronpy.importing.dump import Dialect
-from dkronpy.importing.schedules import translated
 from dkronpy.model.times import parse_rfc3339, rfc3339
 from dkronpy.schedule import parse, upcoming
 

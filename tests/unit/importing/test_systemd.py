@@ -14,11 +14,10 @@ from dkronpy.importing import systemd
 from dkronpy.importing.mapped import Mapped
 from dkronpy.importing.systemd import read_timers
 from dkronpy.importing.unit_commands import Specifiers, commands_of
-from dkronpy.importing.unit_environment import variables
-from dkronpy.importing.unit_file import Unit, UnitError, parse_unit
-from dkronpy.importing.unit_values import split_commands, split_words, time_span
-from dkronpy.model.duration import SECOND
+from dkronpy.importing.unit_files import Unit, UnitError, parse_unit, split_commands, split_words, time_span
+from dkronpy.importing.unit_service import variables
 from dkronpy.model.times import parse_rfc3339
+from dkronpy.model.units import SECOND
 from tests.support.readings import command_of, fires_here, kinds
 
 NOW = parse_rfc3339("2026-11-26T16:35:12Z")

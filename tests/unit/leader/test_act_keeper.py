@@ -5,10 +5,9 @@ from __future__ import annotations
 import pytest
 
 from dkronpy.catalog.controls import Controls
-from dkronpy.history.acts import ActQuery
-from dkronpy.history.contract import HistoryError
-from dkronpy.leader import act_keeper
-from dkronpy.leader.act_keeper import ActKeeper
+from dkronpy.history.contract import ActQuery, HistoryError
+from dkronpy.leader import upkeep
+from dkronpy.leader.upkeep import ActKeeper
 from tests.support.memory_history import MemoryActs
 from tests.support.memory_store import MemoryData
 from tests.unit.catalog.server import KEYS, NOW, server
@@ -18,8 +17,8 @@ DAY = 86_400 * 1_000_000_000
 
 @pytest.fixture(autouse=True)
 def few(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(act_keeper, "KEPT", 10)
-    monkeypatch.setattr(act_keeper, "KEPT_ALONE", 50)
+    monkeypatch.setattr(upkeep, "KEPT", 10)
+    monkeypatch.setattr(upkeep, "KEPT_ALONE", 50)
 
 
 async def test_acts_leave_the_store_once_they_are_in_the_history() -> None:

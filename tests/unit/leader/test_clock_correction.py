@@ -11,14 +11,14 @@ from dkronpy.catalog.keys import encode
 from dkronpy.election.claims import Deposed
 from dkronpy.history.contract import Query
 from dkronpy.leader.clock_correction import ClockCorrection
-from dkronpy.leader.resources import Resources
+from dkronpy.leader.commit import Resources
 from dkronpy.model.calendar import Calendar, CalendarRecord, CalendarRevision
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Execution, Reason, State
 from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.records import Cursor, Pause, RunRecord
+from dkronpy.model.units import SECOND
 from dkronpy.planning.clock_correction import MARGIN
-from dkronpy.planning.early import early_fires
+from dkronpy.planning.exclusions import early_fires
 from dkronpy.store.contract import Put
 from tests.unit.leader.test_sessions import Bench, leading
 

@@ -7,9 +7,9 @@ import time
 
 from dkronpy.leader.clock_correction import ClockCorrection
 from dkronpy.leader.term import take_over
-from dkronpy.model.duration import SECOND
 from dkronpy.model.job import Job
 from dkronpy.model.member import Member
+from dkronpy.model.units import SECOND
 from tests.unit.leader.test_sessions import leading
 
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from dkronpy.leader import executors as keeper
-from dkronpy.leader.executors import news, offered
+from dkronpy.leader import connections as keeper
+from dkronpy.leader.connections import news, offered
 from dkronpy.model import executors
-from dkronpy.model.description import Description, Option, OptionType
 from dkronpy.model.job import Job
 from dkronpy.model.member import EXECUTORS, Member, MemberStatus
-from dkronpy.model.session import Inventory
+from dkronpy.model.options import Description, Option, OptionType
+from dkronpy.model.order import Inventory
 from tests.unit.leader.test_sessions import leading
 
 OLD = Description("count", options=(Option("to", OptionType.INTEGER, required=True),), package="counting 1.0")

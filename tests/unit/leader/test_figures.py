@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from dkronpy.history.contract import HistoryError
 from dkronpy.leader.figures import ENOUGH, FigureKeeper
-from dkronpy.metrics.digest import QUANTILES, quantiles_among
+from dkronpy.metrics.job_metrics import QUANTILES, quantiles_among
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.figures import MAX_RECENT, JobFigures
 from dkronpy.model.job import Hash, Job, JobState, last_of

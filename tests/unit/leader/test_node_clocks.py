@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.leader.node_clocks import NodeClocks
-from dkronpy.model.duration import SECOND
+from dkronpy.leader.sessions import NodeClocks
 from dkronpy.model.execution import State
-from dkronpy.model.order import Ended, ExecutionStatus, Started
-from dkronpy.model.session import Inventory, LeaseRequest
+from dkronpy.model.order import Ended, ExecutionStatus, Inventory, LeaseRequest, Started
+from dkronpy.model.units import SECOND
 from dkronpy.rpc.channel import Offset
 
 KEY = ("job", 1, 1, "n1")

@@ -20,19 +20,28 @@ from dkronpy.catalog.requests import Requests
 from dkronpy.config import Settings
 from dkronpy.election.claims import Deposed, claim
 from dkronpy.leader.clock_correction import ClockCorrection
-from dkronpy.leader.failure_log import FailureLog
+from dkronpy.leader.commit import Resources
 from dkronpy.leader.leader import CHECK, Leader
-from dkronpy.leader.notifier import Send
-from dkronpy.leader.resources import Resources
+from dkronpy.leader.notifier import FailureLog, Send
 from dkronpy.leader.term import take_over
 from dkronpy.metrics import Metrics
 from dkronpy.model.execution import State
 from dkronpy.model.job import Job
 from dkronpy.model.member import Member
 from dkronpy.model.notification import Notification
-from dkronpy.model.order import Ended, Order
+from dkronpy.model.order import (
+    Attach,
+    Ended,
+    Inventory,
+    LeaseGrant,
+    LeaseRequest,
+    Order,
+    Orders,
+    Rejected,
+    ResultsStored,
+    ToNode,
+)
 from dkronpy.model.records import Epoch, TriggerRecord
-from dkronpy.model.session import Attach, Inventory, LeaseGrant, LeaseRequest, Orders, Rejected, ResultsStored, ToNode
 from dkronpy.planning.step import Dispatch
 from dkronpy.rpc.channel import MAX_FRAME
 from dkronpy.store.contract import Guard, Operation

@@ -17,25 +17,22 @@ import yaml
 from aiohttp.test_utils import make_mocked_request
 from prometheus_client.parser import text_string_to_metric_families
 
-from dkronpy.api.metrics import MetricsRoutes
+from dkronpy.api.monitoring import MetricsRoutes
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.exporter import Exporter
 from dkronpy.history.contract import HistoryError
 from dkronpy.metrics import LeaderView, Metrics
-from dkronpy.metrics.digest import fold
 from dkronpy.metrics.gauges import CertificateGauge, ClusterGauges, DiskGauges, JobDirectoryGauges
-from dkronpy.metrics.job_metrics import JobRow, JobText, RunningRow
+from dkronpy.metrics.job_metrics import JobRow, JobText, RunningRow, fold
 from dkronpy.model.checks import CheckStatus
-from dkronpy.model.execution import Execution, State
+from dkronpy.model.execution import Execution, State, Usage
 from dkronpy.model.figures import Figures, JobFigures, RunMark
 from dkronpy.model.job import Job, JobState
 from dkronpy.model.member import Member, MemberStatus
 from dkronpy.model.notification import Alarm, Outage, Problem
 from dkronpy.model.order import Ended
-from dkronpy.model.records import Cursor, Drain, Pause
-from dkronpy.model.source import SourceReport
-from dkronpy.model.usage import Usage
+from dkronpy.model.records import Cursor, Drain, Pause, SourceReport
 from dkronpy.planning.board import Board, Snapshot
 from dkronpy.planning.step import Step
 from dkronpy.store.contract import Event

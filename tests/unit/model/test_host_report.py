@@ -7,9 +7,8 @@ from itertools import permutations
 import msgspec
 import pytest
 
-from dkronpy.model.duration import SECOND
-from dkronpy.model.host_report import HostReport
-from dkronpy.model.ping import REPEATED, Ping
+from dkronpy.model.external_runs import REPEATED, HostReport, Ping
+from dkronpy.model.units import SECOND
 
 T = 1_795_000_000 * SECOND
 BEGIN = HostReport(7, T, "db1", started=T, command="backup")

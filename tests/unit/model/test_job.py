@@ -12,7 +12,6 @@ from hypothesis import strategies as st
 from dkronpy.api.requests import decode
 from dkronpy.cli.yaml_output import to_yaml
 from dkronpy.files.documents import parse_one
-from dkronpy.model.duration import SECOND
 from dkronpy.model.environment import environment_text
 from dkronpy.model.fields import SpecError, check_name
 from dkronpy.model.job import (
@@ -26,7 +25,8 @@ from dkronpy.model.job import (
     RetryTarget,
     parse_job,
 )
-from dkronpy.model.requests.counters import parse_counters
+from dkronpy.model.requests import parse_counters
+from dkronpy.model.units import SECOND
 
 MINIMAL: dict[str, Any] = {
     "name": "a",

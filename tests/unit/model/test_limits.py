@@ -7,10 +7,9 @@ from typing import Any
 import pytest
 
 from dkronpy.model import executors
-from dkronpy.model.access import BUILT_IN, EVERYTHING, READING, Access, Level, Role
-from dkronpy.model.description import Description
+from dkronpy.model.access import BUILT_IN, EVERYTHING, READING, Access, Level, Role, env_refusals, refusals
 from dkronpy.model.job import Job, parse_job
-from dkronpy.model.limits import env_refusals, refusals
+from dkronpy.model.options import Description
 
 
 def made(name: str = "team-a-1", **fields: Any) -> Job:

@@ -9,8 +9,7 @@ from typing import Any
 import pytest
 
 from dkronpy.model.order import Order
-from dkronpy.node.allowed_command import parse
-from dkronpy.node.limits import Limits, refusal
+from dkronpy.node.limits import Limits, parse, refusal
 
 OWN = pwd.getpwuid(os.geteuid())
 OTHER = next(entry for entry in pwd.getpwall() if entry.pw_uid != OWN.pw_uid)

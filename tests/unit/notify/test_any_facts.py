@@ -12,9 +12,9 @@ from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.job import Edit, Job
 from dkronpy.model.notification import Notification, Outage, Problem, Subject
 from dkronpy.notify.facts import Change, Facts, JobFacts, Success
-from dkronpy.notify.html import as_html
 from dkronpy.notify.mail import compose
-from dkronpy.notify.payload import payload
+from dkronpy.notify.message import as_html
+from dkronpy.notify.webhook import payload
 from dkronpy.notify.writing import write
 from tests.support.notifying import NOW
 

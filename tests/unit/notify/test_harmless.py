@@ -11,12 +11,10 @@ from hypothesis import strategies as st
 
 from dkronpy.model.execution import Execution, Origin, State
 from dkronpy.model.job import Edit, Job
-from dkronpy.notify.errors import quoted
 from dkronpy.notify.facts import Change, Facts, JobFacts
-from dkronpy.notify.html import as_html
+from dkronpy.notify.http import quoted
 from dkronpy.notify.mail import compose
-from dkronpy.notify.message import Message, as_text
-from dkronpy.notify.plain import MAX_LINE, MAX_LINES, last_lines, one_line, plain
+from dkronpy.notify.message import MAX_LINE, MAX_LINES, Message, as_html, as_text, last_lines, one_line, plain
 from dkronpy.notify.writing import write
 from tests.support.notifying import DUE, NOW, failed, notification
 

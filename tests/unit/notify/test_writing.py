@@ -9,8 +9,7 @@ from dkronpy.history.contract import HistoryError
 from dkronpy.model.execution import Origin, Reason, State, Trigger
 from dkronpy.model.job import JobState
 from dkronpy.model.notification import Notification, Problem, Subject
-from dkronpy.notify import times
-from dkronpy.notify.gathering import Gatherer
+from dkronpy.notify.facts import Gatherer
 from dkronpy.notify.message import Message, as_text
 from dkronpy.notify.writing import write
 from dkronpy.store.contract import Unavailable
@@ -21,7 +20,7 @@ URL = "https://cron.example.com"
 
 @pytest.fixture(autouse=True)
 def utc(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(times, "local_zone", lambda: "UTC")
+    monkeypatch.setattr("dkronpy.notify.message.local_zone", lambda: "UTC")
 
 
 async def message(world: World, about: Notification, url: str = URL) -> Message:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.model.duration import SECOND
 from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.records import Cursor, Sweep
+from dkronpy.model.units import SECOND
 from dkronpy.planning.backlog import MAX_WALK, SINGLE, Span, decide, edit_in_force, is_decided
 from dkronpy.planning.exclusions import Exclusions
 from dkronpy.planning.fires import compiled, last_fire

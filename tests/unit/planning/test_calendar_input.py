@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from dkronpy.model.calendar import Calendar
-from dkronpy.planning.calendar_input import MAX_TEXT, coverage, prepared
+from dkronpy.planning.calendars import MAX_TEXT, coverage, prepared
 from dkronpy.planning.exclusions import calendar_spans
 from dkronpy.schedule import ScheduleError
 

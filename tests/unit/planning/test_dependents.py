@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dkronpy.model.dependency import Dependency, Parent
-from dkronpy.model.parent_run import ParentRun
+from dkronpy.model.execution import ParentRun
 from dkronpy.planning.dependents import MAX_MET, join
 
 AB = Dependency((Parent("a"), Parent("b")), window=10)

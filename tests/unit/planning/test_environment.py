@@ -8,9 +8,9 @@ from dkronpy.model.execution import Execution, Origin, State, Trigger
 from dkronpy.model.job import Hash, Job, JobState
 from dkronpy.model.order import Ended
 from dkronpy.planning.counters import counted, uncounted
-from dkronpy.planning.environment import automatic
 from dkronpy.planning.results import MAX_RETURNED, finished
 from dkronpy.planning.run import Run
+from dkronpy.planning.targeting import automatic
 
 SECOND = 1_000_000_000
 

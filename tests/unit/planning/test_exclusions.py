@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from dkronpy.model.calendar import Blackout, Calendar, CalendarRecord, CalendarRevision
-from dkronpy.model.duration import SECOND
 from dkronpy.model.job import Job
+from dkronpy.model.units import SECOND
 from dkronpy.planning.exclusions import Excluded, Exclusions
 from dkronpy.planning.fires import compiled
 

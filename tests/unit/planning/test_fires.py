@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.model.duration import SECOND
+from dkronpy.model.units import SECOND
 from dkronpy.planning.fires import first_after
 from dkronpy.schedule import parse
 

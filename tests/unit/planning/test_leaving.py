@@ -6,11 +6,11 @@ import random
 
 import msgspec
 
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.order import Ended
 from dkronpy.model.records import Cursor
+from dkronpy.model.units import SECOND
 from dkronpy.planning.adoption import RESULT_KEPT
 from dkronpy.planning.board import Board, Snapshot
 from dkronpy.planning.plan import plan

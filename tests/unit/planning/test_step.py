@@ -6,9 +6,9 @@ import random
 
 from dkronpy.catalog.keys import Keys
 from dkronpy.leader.commit import operations_of
-from dkronpy.model.duration import SECOND
 from dkronpy.model.job import Early, JobState
-from dkronpy.planning.early import pack
+from dkronpy.model.units import SECOND
+from dkronpy.planning.exclusions import pack
 from dkronpy.planning.step import Step
 from dkronpy.store.contract import MAX_BYTES, Put
 

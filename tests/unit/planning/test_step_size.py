@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.model.duration import SECOND
 from dkronpy.model.job import Job
+from dkronpy.model.units import SECOND
 from dkronpy.planning.plan import plan
 from tests.simulation.world import World
 

@@ -5,8 +5,7 @@ import random
 import pytest
 
 from dkronpy.model.job import Job
-from dkronpy.model.job_tags import split_count
-from dkronpy.model.member import EXECUTORS, Member, MemberStatus
+from dkronpy.model.member import EXECUTORS, Member, MemberStatus, split_count
 from dkronpy.planning.targeting import Candidates, MatchingNodes, matching
 
 A = Member("a", "", 0, {"role": "web", "dc": "eu"})

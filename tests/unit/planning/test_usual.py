@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import msgspec
 
-from dkronpy.model.duration import SECOND
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.figures import Figures
 from dkronpy.model.job import Job, JobState
 from dkronpy.model.notification import Event, Notify
-from dkronpy.planning.counters import counted, uncounted
+from dkronpy.model.units import SECOND
+from dkronpy.planning.counters import counted, uncounted, usual_duration
 from dkronpy.planning.outages import oddity
-from dkronpy.planning.usual import usual_duration
 
 
 def ran(seconds: int, state: State = State.SUCCESS) -> Execution:

@@ -9,9 +9,9 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from dkronpy.notify.errors import NotSent
+from dkronpy.notify.http import NotSent
 from dkronpy.reports.processors.email import Provider
-from dkronpy.reports.processors.entries import entry
+from dkronpy.reports.processors.result import entry
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from dkronpy.model.execution import Execution, State
-from dkronpy.reports.payload import render
+from dkronpy.reports.receivers import render
 from dkronpy.reports.report import Report
 
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}

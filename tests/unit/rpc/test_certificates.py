@@ -17,8 +17,7 @@ from cryptography.hazmat.primitives.serialization import (
 )
 from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 
-from dkronpy.rpc.certificates import Files, check
-from dkronpy.rpc.tls import Tls
+from dkronpy.rpc.tls import Files, Tls, check
 from dkronpy.tls.pem import BadCertificate
 from tests.support.certificates import HOUR, Authority
 

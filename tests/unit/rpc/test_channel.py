@@ -6,8 +6,7 @@ import asyncio
 
 import msgspec
 
-from dkronpy.rpc.auth import Secret
-from dkronpy.rpc.channel import Channel
+from dkronpy.rpc.channel import Channel, Secret
 
 
 class Socket:

@@ -10,10 +10,9 @@ import msgspec
 import pytest
 from aiohttp import WSMessage, WSMsgType
 
-from dkronpy.model.session import ToLeader, ToNode
-from dkronpy.rpc.auth import NONCE_BYTES, Secret
-from dkronpy.rpc.channel import Channel, ChannelError, Hello, answer
-from dkronpy.rpc.server import PROTOCOL_NEWEST
+from dkronpy.model.order import ToLeader, ToNode
+from dkronpy.rpc.channel import NONCE_BYTES, Channel, ChannelError, Hello, Secret, answer
+from dkronpy.rpc.tls import PROTOCOL_NEWEST
 from tests.conftest import FULL
 
 FRAMES = 1_000_000 if FULL else 6_000

@@ -12,9 +12,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.model.execution import State
+from dkronpy.model.execution import State, Usage
 from dkronpy.model.order import Ended
-from dkronpy.model.usage import Usage
 from dkronpy.runner.journal import (
     LONGEST_ERROR,
     ROOM_FOR_END,

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.runner.mask import Mask
+from dkronpy.runner.secret_values import Mask
 
 KEY = "-----BEGIN KEY-----\nMIIEowIBAAKCAQEA\n  fa17\n}\n-----END KEY-----\n"
 

@@ -7,7 +7,7 @@ import itertools
 import pytest
 
 from dkronpy.runner.journal import Accepted, Acked, Memory, Opened, Record, Spawned
-from dkronpy.runner.recovery import unacknowledged
+from dkronpy.runner.takeover import unacknowledged
 
 
 def accepted(number: int) -> Accepted:

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from dkronpy.model.job import Hash
 from dkronpy.schedule import ScheduleError, parse
-from dkronpy.schedule.fields import DAY, FIELDS, HOUR, LAST, MINUTE, MONTH, SECOND, WEEKDAY, expand
+from dkronpy.schedule.cron import DAY_OF_MONTH, FIELDS, HOUR, LAST, MINUTE, MONTH, SECOND, WEEKDAY, expand
 from dkronpy.schedule.hashing import resolve
 
 
@@ -41,8 +41,8 @@ def values(text, field):
         (SECOND, "*/7", [0, 7, 14, 21, 28, 35, 42, 49, 56]),
         (HOUR, "*/24", [0]),
         (HOUR, "22-23", [22, 23]),
-        (DAY, "31", [31]),
-        (DAY, "*/10", [1, 11, 21, 31]),
+        (DAY_OF_MONTH, "31", [31]),
+        (DAY_OF_MONTH, "*/10", [1, 11, 21, 31]),
         (MONTH, "JAN,dec", [1, 12]),
         (MONTH, "Mar-May", [3, 4, 5]),
         (MONTH, "JAN-JAN", [1]),
@@ -67,9 +67,9 @@ def test_values(field, text, expected):
 
 
 def test_last_day_of_month():
-    last = expand("L", DAY)
+    last = expand("L", DAY_OF_MONTH)
     assert (last.last, last.mask) == (True, 0)
-    both = expand("1,L", DAY)
+    both = expand("1,L", DAY_OF_MONTH)
     assert (both.last, both.mask) == (True, 2)
 
 
@@ -101,8 +101,8 @@ def test_star_means_that_the_text_starts_with_one(text, star):
         (MINUTE, "60", "minute '60'", "Allowed: 0-59"),
         (SECOND, "61", "second '61'", "Allowed: 0-59"),
         (HOUR, "24", "hour '24'", "midnight is 0. Allowed: 0-23"),
-        (DAY, "0", "day of month '0'", "Allowed: 1-31"),
-        (DAY, "32", "day of month '32'", "Allowed: 1-31"),
+        (DAY_OF_MONTH, "0", "day of month '0'", "Allowed: 1-31"),
+        (DAY_OF_MONTH, "32", "day of month '32'", "Allowed: 1-31"),
         (MONTH, "0", "month '0'", "Allowed: 1-12 or JAN-DEC"),
         (MONTH, "13", "month '13'", "1-12"),
         (MONTH, "JUNE", "month 'JUNE'", "write JUN"),
@@ -119,7 +119,7 @@ def test_star_means_that_the_text_starts_with_one(text, star):
         (WEEKDAY, "5-0", "day of week '5-0'", "write 5-7"),
         (WEEKDAY, "7-2", "day of week '7-2'", "write 0-2"),
         (MONTH, "NOV-FEB", "month 'NOV-FEB'", "write NOV-DEC,JAN-FEB"),
-        (DAY, "25-5/2", "day of month '25-5/2'", "write the days as a list"),
+        (DAY_OF_MONTH, "25-5/2", "day of month '25-5/2'", "write the days as a list"),
         (WEEKDAY, "SAT-MON", "day of week 'SAT-MON'", "the range is reversed"),
         (MINUTE, "*/70", "minute '*/70'", "@every 70m"),
         (HOUR, "*/25", "hour '*/25'", "step must be from 1 to 24"),
@@ -135,14 +135,14 @@ def test_star_means_that_the_text_starts_with_one(text, star):
         (MINUTE, "1,,2", "minute ''", "remove the extra comma"),
         (MINUTE, "1,", "minute ''", "remove the extra comma"),
         (MINUTE, "L", "minute 'L'", "it is invalid"),
-        (DAY, "L-3", "day of month 'L-3'", "L for the last"),
-        (DAY, "15W", "day of month '15W'", "W (nearest weekday) is not supported"),
-        (DAY, "LW", "day of month 'LW'", "W (nearest weekday) is not supported"),
+        (DAY_OF_MONTH, "L-3", "day of month 'L-3'", "L for the last"),
+        (DAY_OF_MONTH, "15W", "day of month '15W'", "W (nearest weekday) is not supported"),
+        (DAY_OF_MONTH, "LW", "day of month 'LW'", "W (nearest weekday) is not supported"),
         (WEEKDAY, "L", "day of week 'L'", "5L for the last Friday"),
         (WEEKDAY, "8L", "day of week '8'", "0-7"),
         (WEEKDAY, "1#6", "day of week '1#6'", "#1 to #5"),
         (WEEKDAY, "1#0", "day of week '1#0'", "#1 to #5"),
-        (DAY, "1#2", "day of month '1#2'", "it is invalid"),
+        (DAY_OF_MONTH, "1#2", "day of month '1#2'", "it is invalid"),
         (MINUTE, "H", "minute 'H'", "write H, H(1-5)"),
         (MINUTE, "H/15", "minute 'H/15'", "write H"),
         (HOUR, "R(0-5)", "hour 'R(0-5)'", "write H"),
@@ -158,7 +158,7 @@ def test_invalid(field, text, place, mend):
 @given(st.sampled_from(FIELDS), st.integers(0, 59), st.integers(0, 59), st.integers(1, 9), st.booleans())
 def test_a_reversed_range_can_be_written_as_two(field, start, end, step, named):
     size = 7 if field is WEEKDAY else field.high - field.low + 1
-    start, end, step = start % size + field.low, end % size + field.low, 1 if field is DAY else min(step, size)
+    start, end, step = start % size + field.low, end % size + field.low, 1 if field is DAY_OF_MONTH else min(step, size)
     assume(start > end)
     shown = [field.names.split()[value - field.low] if named and field.names else value for value in (start, end)]
     text = f"{shown[0]}-{shown[1]}" + (f"/{step}" if step > 1 else "")

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from dkronpy.model.job import Hash
 from dkronpy.schedule import ScheduleError, parse, upcoming
-from dkronpy.schedule.fields import FIELDS, expand
+from dkronpy.schedule.cron import FIELDS, expand
 from dkronpy.schedule.hashing import crc, draw, earlier_weekday, resolve
 
 NS: Final = 1_000_000_000

@@ -13,8 +13,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from dkronpy.schedule import ScheduleError
-from dkronpy.schedule.host_zone import host_zone
-from dkronpy.schedule.zone_names import known_zone
+from dkronpy.schedule.zone_names import host_zone, known_zone
 
 FILES = Path(tzdata.__file__).parent / "zoneinfo"
 

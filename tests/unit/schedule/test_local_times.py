@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from dkronpy.model.fields import SpecError
 from dkronpy.model.times import parse_time
-from dkronpy.schedule.local_times import with_offsets
+from dkronpy.schedule.zones import with_offsets
 
 
 def in_berlin(text: str) -> object:

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from dkronpy.model.job import Hash
 from dkronpy.schedule import Schedule, ScheduleError, parse, upcoming
 from dkronpy.schedule.hashing import crc
-from dkronpy.schedule.rule import Rule
+from dkronpy.schedule.recurrence import Rule
 from tests.unit.schedule.test_oracles import RESTLESS, moments
 
 pytestmark = pytest.mark.timeout(600)  # dateutil is slow with many examples

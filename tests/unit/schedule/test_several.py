@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.model.duration import SECOND
 from dkronpy.model.job import Hash, Job, ScheduleEntry
+from dkronpy.model.units import SECOND
 from dkronpy.planning.fires import compiled
 from dkronpy.schedule import ScheduleError, describe_fire, env_at, upcoming
 from dkronpy.schedule.description import describe

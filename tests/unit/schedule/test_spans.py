@@ -12,8 +12,7 @@ from hypothesis import strategies as st
 from dkronpy.model.calendar import Blackout, Calendar
 from dkronpy.planning.exclusions import calendar_spans
 from dkronpy.schedule import ScheduleError
-from dkronpy.schedule.public_holidays import holiday_days
-from dkronpy.schedule.spans import parse_days
+from dkronpy.schedule.spans import holiday_days, parse_days
 from dkronpy.schedule.zones import zone
 from tests.unit.schedule.test_oracles import RESTLESS, ZONES
 

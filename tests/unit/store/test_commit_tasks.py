@@ -7,7 +7,7 @@ import gc
 
 import pytest
 
-from dkronpy.store.commit_tasks import CommitTasks
+from dkronpy.store.connections import CommitTasks
 from dkronpy.store.contract import Conflict
 
 

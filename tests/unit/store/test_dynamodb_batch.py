@@ -9,21 +9,21 @@ from typing import Any
 import pytest
 from botocore.exceptions import ClientError, ConnectTimeoutError, EndpointConnectionError
 
+from dkronpy.store.connections import Failure
 from dkronpy.store.contract import MAX_PARTS, Conflict, Delete, Guard, Operation, Put
-from dkronpy.store.dynamodb.access import failure
-from dkronpy.store.dynamodb.batch import MAX_ITEMS, Batch, Commit, logged
-from dkronpy.store.failover import Failure
+from dkronpy.store.dynamodb.batch import MAX_ITEMS, Batch, WaitingCommit, logged
+from dkronpy.store.dynamodb.client import failure
 
 NONE: dict[str, Any] = {"Code": "None"}
 
 
-def commit(*parts: Guard | Operation) -> Commit:
+def commit(*parts: Guard | Operation) -> WaitingCommit:
     guards = [part for part in parts if isinstance(part, Guard)]
     operations = [part for part in parts if not isinstance(part, Guard)]
-    return Commit(guards, operations, asyncio.get_running_loop().create_future())
+    return WaitingCommit(guards, operations, asyncio.get_running_loop().create_future())
 
 
-def batch(*commits: Commit) -> Batch:
+def batch(*commits: WaitingCommit) -> Batch:
     made = Batch()
     assert all(made.add(each) for each in commits)
     return made

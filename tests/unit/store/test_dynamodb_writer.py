@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from dkronpy.store.contract import OutcomeUnknown, Put
-from dkronpy.store.dynamodb.batch import Commit
+from dkronpy.store.dynamodb.batch import WaitingCommit
 from dkronpy.store.dynamodb.writer import TransactionQueue
 
 
@@ -27,8 +27,8 @@ class Table:
         pass
 
 
-def commit() -> Commit:
-    return Commit([], [Put("k", b"")], asyncio.get_running_loop().create_future())
+def commit() -> WaitingCommit:
+    return WaitingCommit([], [Put("k", b"")], asyncio.get_running_loop().create_future())
 
 
 async def test_commits_end_with_their_task() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.web.entity_tags import names
+from dkronpy.web.routes import names
 
 
 @pytest.mark.parametrize(

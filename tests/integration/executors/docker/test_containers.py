@@ -8,7 +8,7 @@ import threading
 
 import pytest
 
-from dkronpy.executors.docker import output
+from dkronpy.executors.docker import executor
 from tests.support.docker import IMAGE, Docker, Podman, needs_docker, shell
 from tests.support.processes import until
 
@@ -59,8 +59,8 @@ async def test_large_output_is_whole(run):
 
 @pytest.mark.parametrize("size", [9_000_000, 10_000_000, 12_000_000])
 async def test_output_that_nobody_takes_for_a_while_is_whole(engine, start, monkeypatch, size):
-    taken, write = threading.Event(), output._write
-    monkeypatch.setattr(output, "_write", lambda data: taken.wait() and write(data))
+    taken, write = threading.Event(), executor._write
+    monkeypatch.setattr(executor, "_write", lambda data: taken.wait() and write(data))
     running = start(command=f"head, -c, {size}, /dev/zero")
 
     def stands_still():

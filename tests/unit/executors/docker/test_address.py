@@ -7,15 +7,15 @@ import socket
 
 import pytest
 
-from dkronpy.executors.docker import address
-from dkronpy.executors.docker.address import find
+from dkronpy.executors.docker import options
 from dkronpy.executors.docker.executor import Docker
+from dkronpy.executors.docker.options import find_address
 
 
 @pytest.fixture(autouse=True)
 def usual(tmp_path, monkeypatch):
     """The usual sockets are in a folder of the test, and none is there."""
-    monkeypatch.setattr(address, "_SYSTEM", (f"{tmp_path}/docker.sock", f"{tmp_path}/podman.sock"))
+    monkeypatch.setattr(options, "_SYSTEM", (f"{tmp_path}/docker.sock", f"{tmp_path}/podman.sock"))
     monkeypatch.setenv("XDG_RUNTIME_DIR", str(tmp_path / "user"))
     for name in ("DOCKER_HOST", "CONTAINER_HOST", "DOCKER_TLS_VERIFY"):
         monkeypatch.delenv(name, raising=False)
@@ -29,8 +29,8 @@ def listen(path):
 
 def test_the_jobs_option_comes_before_the_environment():
     env = {"DOCKER_HOST": "tcp://a:1", "CONTAINER_HOST": "tcp://b:1"}
-    assert find("tcp://c:1", env).url == "http://c:1"
-    assert find("", env).url == "http://a:1"
+    assert find_address("tcp://c:1", env).url == "http://c:1"
+    assert find_address("", env).url == "http://a:1"
 
 
 def test_the_usual_sockets(tmp_path):
@@ -38,7 +38,7 @@ def test_the_usual_sockets(tmp_path):
     for name in ("user/podman/podman.sock", "podman.sock", "docker.sock"):
         (tmp_path / "user").mkdir(exist_ok=True)
         listen(tmp_path / name)
-        assert find("", env).socket == str(tmp_path / name)
+        assert find_address("", env).socket == str(tmp_path / name)
     assert Docker.missing() == ""
 
 
@@ -57,4 +57,4 @@ def test_certificates_that_are_missing(tmp_path):
     with pytest.raises(
         ValueError, match=re.escape(f"DOCKER_CERT_PATH: can't use ca.pem, cert.pem and key.pem in {tmp_path}")
     ):
-        find("", env)
+        find_address("", env)

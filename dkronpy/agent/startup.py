@@ -1,0 +1,168 @@
+"""What a node needs to start: its directory and ports, its identity, the way into the cluster, and statsd."""
+
+from __future__ import annotations
+
+import asyncio
+import fcntl
+import logging
+import os
+import socket
+from collections.abc import Sequence
+from pathlib import Path
+from typing import IO, Protocol
+
+from dkronpy import __version__
+from dkronpy.config import Settings
+from dkronpy.gossip.profile import pauses
+from dkronpy.gossip.serf.members import TagsError, encode_tags
+from dkronpy.metrics.statsd import Statsd
+from dkronpy.model.member import EXECUTORS, Member
+from dkronpy.model.units import SECOND
+
+log = logging.getLogger(__name__)
+
+# ---- What a node needs for itself on its machine: the data directory and the ports.
+
+
+class StartError(Exception):
+    """The node can't start. The message says how to fix it."""
+
+
+def private_directory(path: Path) -> None:
+    """Create the directory, readable only by its owner. Raises StartError."""
+    try:
+        path.mkdir(mode=0o700, parents=True, exist_ok=True)
+        path.chmod(0o700)
+    except OSError as error:
+        raise StartError(
+            f"the data directory {path} can't be used: {error.strerror}; choose another with --data-dir"
+        ) from error
+
+
+def lock(data_dir: Path) -> IO[str]:
+    """Lock the data directory for this process. Raises StartError if another agent uses it."""
+    file = os.fdopen(os.open(data_dir / "lock", os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o600), "a+")
+    try:
+        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except OSError:
+        file.seek(0)
+        owner = file.read().strip() or "another process"
+        file.close()
+        raise StartError(
+            f"the data directory {data_dir} is in use by {owner}: stop it, or choose another with --data-dir"
+        ) from None
+    file.truncate(0)
+    file.write(f"process {os.getpid()}")
+    file.flush()
+    return file
+
+
+def family(host: str) -> socket.AddressFamily:
+    """Return the address family of a host to listen on."""
+    return socket.AF_INET6 if ":" in host else socket.AF_INET
+
+
+def check_port(host: str, port: int, what: str) -> None:
+    """Raise StartError if a TCP port can't be used. `what` names its setting."""
+    with socket.socket(family(host), socket.SOCK_STREAM) as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind((host, port))
+        except OSError as error:
+            raise StartError(
+                f"can't listen on {host}:{port} for {what}: {error.strerror}; choose another address"
+            ) from error
+
+
+# ---- How a node presents itself to the cluster.
+
+
+def member_of(settings: Settings) -> Member:
+    """Return this node as a member, with the tags of both Dkron generations and its own. Its own tags can't replace
+    those that say what it is."""
+    rpc_addr = f"{settings.advertise_host}:{settings.advertise_rpc_port}"
+    chosen = {"role": "dkron", "region": settings.region, "dc": settings.datacenter} | settings.tags
+    fixed = {
+        "node": settings.node_name,
+        "server": str(settings.server).lower(),
+        "version": __version__,
+        "rpc_addr": rpc_addr,
+        "port": str(settings.advertise_rpc_port),
+        "dkron_server": str(settings.server).lower(),
+        "dkron_version": __version__,
+        "dkron_rpc_addr": rpc_addr,
+        "http_addr": f"{settings.http_host}:{settings.http_port}",
+        **({} if settings.http_scheme == "http" else {"http_scheme": settings.http_scheme}),
+    }
+    return Member(settings.node_name, settings.advertise_host, settings.advertise_port, chosen | fixed)
+
+
+def tags_of(settings: Settings, executors: Sequence[str]) -> dict[str, str]:
+    """Return this node's tags, which name the executors that it can run. Those that don't fit are left out."""
+    tags = member_of(settings).tags
+    fitting: list[str] = []
+    for name in executors:
+        longer = {**tags, EXECUTORS: ",".join([*fitting, name])}
+        if _fit(longer):
+            fitting.append(name)
+    if left := ", ".join(name for name in executors if name not in fitting):
+        log.warning(
+            "this node gets no jobs for %s, because its tags leave no room to announce that: shorten them", left
+        )
+    return {**tags, EXECUTORS: ",".join(fitting)} if fitting else tags
+
+
+def _fit(tags: dict[str, str]) -> bool:
+    try:
+        encode_tags(tags)
+    except TagsError:
+        return False
+    return True
+
+
+# ---- Joining the cluster. Nodes are often started together, so the first retries come soon, later ones at
+# `retry-interval`.
+
+
+class Joiner(Protocol):
+    """The part of gossip that `join` uses."""
+
+    async def join(self, addresses: Sequence[tuple[str, int]]) -> int:
+        """Join through each address. Return how many answered."""
+        ...
+
+
+async def join(gossip: Joiner, settings: Settings) -> None:
+    """Join through `join` once, and through `retry-join` until a node answers. Raises StartError after `retry-max`
+    attempts."""
+    if settings.join:
+        await gossip.join([(address.host, address.port) for address in settings.join])
+    if settings.retry_join:
+        addresses = [(address.host, address.port) for address in settings.retry_join]
+        await _retry(gossip, addresses, settings.retry_interval / SECOND, settings.retry_max)
+
+
+async def _retry(gossip: Joiner, addresses: Sequence[tuple[str, int]], interval: float, most: int) -> None:
+    """Attempts within one `interval` count as one, so that the others have as much time to start as `most` allows."""
+    clock = asyncio.get_running_loop().time
+    tries, counted = 0, float("-inf")
+    for pause in pauses(interval):
+        if await gossip.join(addresses):
+            return
+        if clock() - counted >= interval:
+            tries, counted = tries + 1, clock()
+        if tries == most:
+            raise StartError(f"could not join any node in {tries} attempts: check retry-join and the network")
+        await asyncio.sleep(pause)
+
+
+# ---- The statsd servers that get the node's metrics.
+
+
+def statsd_sinks(settings: Settings) -> list[Statsd]:
+    """Return a sink for each statsd server in the settings."""
+    found: list[Statsd] = []
+    for address, tags in ((settings.statsd_addr, None), (settings.dog_statsd_addr, settings.dog_statsd_tags)):
+        if address is not None:
+            found.append(Statsd(address.host, address.port, settings.node_name, tags))
+    return found

@@ -1,0 +1,310 @@
+"""Faults of the cluster, and the alarms that they become."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import shutil
+from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping, Sequence
+from pathlib import Path
+from typing import Any, Final
+
+import msgspec
+
+from dkronpy.agent.status import Faults
+from dkronpy.catalog.controls import Alarms
+from dkronpy.catalog.mirror import Mirror
+from dkronpy.model.member import Member, MemberStatus
+from dkronpy.model.notification import OWNER, Alarm, Notification
+from dkronpy.model.records import Pause
+from dkronpy.model.times import rfc3339
+from dkronpy.model.units import SECOND
+from dkronpy.notify.message import one_line
+from dkronpy.store.contract import StoreError
+
+log = logging.getLogger(__name__)
+
+# ---- Turns lasting faults into alarms, and ends these when the faults are over.
+
+OVER: Final = 60.0
+"""Seconds for which a fault must be gone before its alarm ends, so that a fault that comes and goes is one alarm."""
+GONE: Final = 3600.0
+"""Seconds after which the leader ends the alarms of a server that is gone. It can't say any more whether they hold."""
+WITHIN: Final = 10.0
+"""Seconds that a write of an alarm may take."""
+
+
+class Fault(msgspec.Struct, frozen=True):
+    """What is wrong now, as a message that says what to do. It becomes an alarm after `patience` seconds. `node` is the
+    node that is away, if that is the fault."""
+
+    text: str
+    patience: float = 0.0
+    node: str = ""
+
+
+class AlarmKeeper:
+    """Keeps the alarms of one server, `name`. Each alarm belongs to the server that raised it. Those of `led` kinds
+    always belong to the leader, because only the leader can notice the fault. The kind is the part of an alarm's name
+    before the slash.
+
+    `leading` says whether this server leads, `alive` returns the nodes that are alive, and `now` ns since the epoch."""
+
+    def __init__(
+        self,
+        name: str,
+        alarms: Alarms,
+        mirror: Mirror,
+        *,
+        led: Collection[str],
+        leading: Callable[[], bool],
+        alive: Callable[[], Collection[str]],
+        now: Callable[[], int],
+    ) -> None:
+        self._name = name
+        self._alarms = alarms
+        self._mirror = mirror
+        self._led = led
+        self._leading = leading
+        self._alive = alive
+        self._now = now
+        self._since: dict[str, float] = {}
+        """When (monotonic) this server first noticed each current fault."""
+        self._over: dict[str, float] = {}
+        """When (monotonic) the fault of an open alarm was first gone, or the server that raised it."""
+        self.unwritten: str | None = None
+        """Why the last check could not write an alarm; None if it could, or had nothing to write."""
+        self._failure: str | None = None
+
+    async def check(self, faults: Mapping[str, Fault], clock: float) -> None:
+        """Raise and end alarms. `faults` has the current faults by the alarm's name, `clock` is monotonic."""
+        self._since = {name: self._since.get(name, clock) for name in faults}
+        self._failure = None
+        leading = self._leading()
+        for name, fault in faults.items():
+            lasted = clock - self._since[name]
+            if lasted >= fault.patience and (leading or not self._of_leader(name)):
+                await self._raise(name, fault, lasted)
+        over: dict[str, float] = {}
+        for name, alarm in self._mirror.open_alarms.items():
+            if name in faults or not (wait := self._until_end(name, alarm, leading)):
+                continue
+            over[name] = self._over.get(name, clock)
+            if clock - over[name] >= wait:
+                log.info("alarm %s is over", name)
+                await self._write(self._alarms.end(name, self._last_text(name, alarm)))
+        self._over = over
+        self.unwritten = self._failure
+
+    def _of_leader(self, name: str) -> bool:
+        return name.partition("/")[0] in self._led
+
+    def _until_end(self, name: str, alarm: Alarm, leading: bool) -> float:
+        """Return after how many seconds without the fault this server ends an alarm; 0 if it is not up to this one."""
+        if self._of_leader(name):
+            return OVER if leading else 0.0
+        if alarm.by == self._name:
+            return OVER
+        return GONE if leading and alarm.by not in self._alive() else 0.0
+
+    def _last_text(self, name: str, alarm: Alarm) -> str:
+        """Return another text for an alarm that ends although its fault may not be repaired."""
+        alive = self._alive()
+        if alarm.node and alarm.node not in alive:
+            return f"{alarm.node} is no longer a member of the cluster."
+        if alarm.by not in alive:
+            return f"{alarm.by} has been gone for an hour, and its alarm {name} with it."
+        if name.startswith("channel/"):  # the last one may have been given up
+            return f"No message waits for the {name.replace('/', ' ')} any more."
+        return ""
+
+    async def _raise(self, name: str, fault: Fault, lasted: float) -> None:
+        held = self._mirror.open_alarms.get(name)
+        if held is None:
+            log.error("alarm %s: %s", name, fault.text)
+            alarm = Alarm(fault.text, self._now() - int(lasted * SECOND), self._name, fault.node)
+            await self._write(self._alarms.begin(name, alarm))
+        elif held.by != self._name and held.by not in self._alive():
+            await self._write(self._alarms.take_over(name, self._name))
+
+    async def _write(self, writing: Coroutine[Any, Any, None]) -> None:
+        try:
+            async with asyncio.timeout(WITHIN):
+                await writing
+        except (StoreError, TimeoutError) as error:
+            self._failure = str(error) or "the store does not answer"
+
+
+# ---- The faults that can become alarms, as messages. The first sentence says what is wrong and becomes the subject of
+# a mail. The others say what that means and what to do. `docs/notifications.md` lists the alarms.
+
+LASTING: Final = 300.0
+"""Seconds after which most faults become alarms. A node can restart in that time."""
+HISTORY_AWAY: Final = 120.0
+DEFERRED: Final = 900.0
+"""Mail servers may defer the first message of a new sender for some minutes."""
+FREE_SHARE, FREE_BYTES = 0.05, 5 << 30
+"""A disk is nearly full if less than this share and fewer than these bytes are free."""
+CLOCK_OFF: Final = 2.0
+"""By how many seconds the clock of a node may be off, as for the leader's log."""
+LONG_PAUSE: Final = 86400 * SECOND
+
+_NAMED: Final = 5
+"""How many jobs or owners a message names."""
+_UNHEARD: Final = (
+    "Until that is repaired, some people may not hear of jobs that fail. Messages that wait are sent within an hour "
+    "after the repair."
+)
+
+OF_LEADER: Final = frozenset({"channel", "history", "node", "node-clock", "pause", "server"})
+"""The kinds of alarms that only the leader raises."""
+
+
+def server_faults(name: str, faults: Faults, expiring: Sequence[str], data_dir: Path) -> dict[str, Fault]:
+    """Return the faults of one server: those in `faults` that don't concern the whole cluster, certificates that are
+    `expiring`, and a disk that is nearly full."""
+    found = {
+        "runner": (f"{name} can't start jobs", faults.get("runner", ())),
+        "clock": (f"{name} can't lead, because its clock is wrong", faults.get("clock", ())),
+        "certificates": (f"{name} has a problem with its certificates", (*faults.get("certificates", ()), *expiring)),
+        "disk": (f"The disk of {name} is nearly full", _full_disk(data_dir)),
+    }
+    return {
+        f"{kind}/{name}": Fault(f"{title}. {_sentences(texts)}", LASTING)
+        for kind, (title, texts) in found.items()
+        if texts
+    }
+
+
+def _full_disk(data_dir: Path) -> list[str]:
+    """Return what to say about the disk if it is nearly full."""
+    try:
+        usage = shutil.disk_usage(data_dir)
+    except OSError:  # whatever needs the directory reports that
+        return []
+    if usage.free >= FREE_BYTES or usage.free >= usage.total * FREE_SHARE:
+        return []
+    return [
+        f"{usage.free >> 20} MB are free where {data_dir} is",
+        "Without space, no job can be changed or started there. Free some space, or keep less history (retention-…)",
+    ]
+
+
+def cluster_faults(
+    nodes: Sequence[Member],
+    drained: Collection[str],
+    offsets: Mapping[str, float],
+    history_away: float,
+    pause: Pause | None,
+    now: int,
+) -> dict[str, Fault]:
+    """Return the faults that the leader reports. `offsets` has the seconds by which each node's clock is ahead, and
+    `history_away` those for which the history has not been writable."""
+    found = {
+        f"node/{node.name}": Fault(
+            f"The node {node.name} is gone. It gets no runs, and those that were on it are lost unless it comes back "
+            "soon. Check its machine and its network. If you have removed it for good, this ends after a day.",
+            LASTING,
+            node.name,
+        )
+        for node in nodes
+        if node.status is MemberStatus.FAILED and node.name not in drained
+    }
+    for name, offset in offsets.items():
+        if abs(offset) > CLOCK_OFF:
+            where = "ahead of" if offset > 0 else "behind"
+            found[f"node-clock/{name}"] = Fault(
+                f"The clock of the node {name} is {abs(offset):.0f} s {where} the leader's. Its jobs start on time but "
+                "see the wrong time. Set its clock, and keep it right with NTP.",
+                LASTING,
+            )
+    if history_away > 0:
+        found["history"] = Fault(
+            "The run history can't be written. Jobs still run, and their results wait on the nodes' disks. Check that "
+            "the history's database is up, has free space, and can be reached from the servers.",
+            HISTORY_AWAY,
+        )
+    if pause is not None and pause.holds and now - pause.since > LONG_PAUSE:
+        by = f" by {pause.by}" if pause.by else ""
+        reason = f": {pause.reason}" if pause.reason else ""
+        found["pause"] = Fault(
+            f"All scheduling has been paused for more than a day. It was paused{by} at {_time(pause.since)}{reason}. "
+            "To resume it: dkron unpause"
+        )
+    return found
+
+
+def failing_channels(notifications: Iterable[Notification]) -> dict[str, Fault]:
+    """Return a fault for each channel with a message that is tried again, unless a newer one has arrived. What was
+    given up doesn't count: it would keep the alarm for weeks."""
+    failing: dict[str, dict[str, str]] = {}  # the newest error by channel and address
+    for notification in sorted(notifications, key=lambda one: one.made):
+        errors = failing.setdefault(notification.channel, {})
+        if notification.sent:
+            errors.pop(notification.address, None)
+        elif notification.error and not notification.ended:
+            errors[notification.address] = notification.error
+    texts = {
+        channel: _owners_fail(errors) if channel == OWNER else _channel_fails(channel, errors)
+        for channel, errors in failing.items()
+        if errors
+    }
+    return {f"channel/{channel}": Fault(text, DEFERRED) for channel, text in texts.items()}
+
+
+def _channel_fails(channel: str, errors: Mapping[str, str]) -> str:
+    return (
+        f"Messages to the channel {channel} fail. {_sentences([*errors.values()])} {_UNHEARD} "
+        f"To test the channel: dkron channel test {channel}"
+    )
+
+
+def _owners_fail(errors: Mapping[str, str]) -> str:
+    """Return what to say about the owners with these addresses. The first sentence names none of them, because people
+    who may not see their jobs can read it."""
+    addresses = _some([one_line(address, 100) for address in errors])
+    return (
+        f"Messages to owners of jobs fail. They are for {addresses}. {_sentences([*errors.values()][-1:])} {_UNHEARD} "
+        "To see which ones wait: dkron notification list"
+    )
+
+
+def overdue_fires(leader: str, fires: Mapping[str, int]) -> Fault:
+    """Return the fault that the leader has not decided `fires` (ns), by job, for much too long."""
+    listed = _some([f"{name} ({_time(fires[name])})" for name in sorted(fires, key=lambda name: fires[name])])
+    return Fault(
+        f"{leader} leads, but does not start all jobs. These were due more than two minutes ago: {listed}. "
+        f"Restart the agent on {leader}, so that another server leads."
+    )
+
+
+def cut_off(server: str) -> Fault:
+    """Return the fault that a server sees neither the store nor a leader, although there is one."""
+    return Fault(
+        f"The server {server} can't reach the store. Jobs run, but it can't take over if the leader fails. Check the "
+        "network between them, and the log of its agent.",
+        LASTING,
+    )
+
+
+def no_leader(*reasons: str) -> str:
+    """Return the text for a cluster in which nobody can lead."""
+    return (
+        f"No job starts. {_sentences(reasons)} Runs in flight continue. Check that the store is up, has free space, "
+        "and can be reached from the servers."
+    )
+
+
+def _some(names: Sequence[str]) -> str:
+    """Return the first names, and how many more there are."""
+    more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
+    return ", ".join(names[:_NAMED]) + more
+
+
+def _time(ns: int) -> str:
+    """Return a time in whole seconds."""
+    return rfc3339(ns - ns % SECOND)
+
+
+def _sentences(texts: Sequence[str]) -> str:
+    return " ".join(f"{text[:1].upper()}{text[1:].rstrip('.')}." for text in texts)

@@ -1,0 +1,225 @@
+"""The routes of roles, tokens and sessions."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+import msgspec
+from aiohttp import web
+
+from dkronpy.api.access import EVERYBODY, by, caller, needs
+from dkronpy.api.answers import Problem, answer, invalid
+from dkronpy.api.callers import Callers
+from dkronpy.api.context import Context
+from dkronpy.api.requests import json_object
+from dkronpy.api.shapes import time_or_null
+from dkronpy.api.sign_in.people import Person
+from dkronpy.catalog.accounts import all_roles
+from dkronpy.model.access import BUILT_IN, Need, Role
+from dkronpy.model.credentials import TokenRecord, WebSession
+from dkronpy.model.fields import SpecError, validated
+from dkronpy.model.requests import TokenSpec
+from dkronpy.model.unknown_fields import unknown_fields
+
+# ---- /v1/roles: what the holders of tokens, and members of the identity provider's groups, may do.
+
+MAX_ROLE: Final = 10_000
+"""The most bytes in a stored role. The commit that makes a token contains its roles."""
+_ANSWERED: Final = frozenset(("built_in", "updated_at", "updated_by"))
+"""The fields that only answers have. Clients may send them back."""
+
+
+class RoleRoutes:
+    def __init__(self, context: Context) -> None:
+        self._mirror = context.services.mirror
+        self._roles = context.services.roles
+
+    def routes(self) -> list[web.RouteDef]:
+        return [
+            web.get("/v1/roles", self.all),
+            web.get("/v1/roles/{role}", self.get),
+            web.put("/v1/roles/{role}", self.put),
+            web.delete("/v1/roles/{role}", self.delete),
+        ]
+
+    @needs(Need.SIGN_IN)
+    async def all(self, request: web.Request) -> web.Response:
+        return answer(request, [role_shape(role) for role in self._shown(request).values()])
+
+    @needs(Need.SIGN_IN)
+    async def get(self, request: web.Request) -> web.Response:
+        name = request.match_info["role"]
+        role = self._shown(request).get(name)
+        if role is None:
+            raise _unknown(name)
+        return answer(request, role_shape(role))
+
+    def _shown(self, request: web.Request) -> dict[str, Role]:
+        """Return the roles that the caller may see: administrators see all, others don't see those of other teams."""
+        access, roles = caller(request).access, all_roles(self._mirror)
+        if access.allows(Need.ADMIN):
+            return roles
+        own = {role.name for role in access.roles}
+        return {name: role for name, role in roles.items() if name in BUILT_IN or name in own}
+
+    @needs(Need.ADMIN)
+    async def put(self, request: web.Request) -> web.Response:
+        """Create or replace a role. Those who have it notice at once."""
+        name = request.match_info["role"]
+        data = await json_object(request)
+        if data.get("name") not in (None, name):
+            raise invalid(("name", f"must be {name!r}, as in the path"))
+        if name in BUILT_IN:
+            raise _fixed(name)
+        if unknown := unknown_fields(Role, data, _ANSWERED):  # ignoring a misspelt condition would widen the role
+            raise SpecError(unknown)
+        role = validated(Role, {**data, "name": name})
+        if len(msgspec.json.encode(role)) > MAX_ROLE:
+            raise SpecError([("", f"the role is too large: at most {MAX_ROLE} bytes are allowed")])
+        old, new = await self._roles.put(role, by=by(request))
+        return answer(request, role_shape(new), status=201 if old is None else 200)
+
+    @needs(Need.ADMIN)
+    async def delete(self, request: web.Request) -> web.Response:
+        """Delete a role that no token has."""
+        name = request.match_info["role"]
+        if name in BUILT_IN:
+            raise _fixed(name)
+        role = await self._roles.delete(name, by=by(request))
+        if role is None:
+            raise _unknown(name)
+        return answer(request, role_shape(role))
+
+
+def role_shape(role: Role) -> dict[str, Any]:
+    """Return a role as answers show it."""
+    return {
+        **role.document(),
+        "built_in": role.name in BUILT_IN,
+        "updated_at": time_or_null(role.since),
+        "updated_by": role.by,
+    }
+
+
+def _unknown(name: str) -> Problem:
+    return Problem(404, f"there is no role {name[:80]!r}: GET /v1/roles lists them")
+
+
+def _fixed(name: str) -> Problem:
+    return Problem(409, f"role {name!r} is built in, so it can't be changed: create one with another name")
+
+
+# ---- /v1/tokens: tokens that administrators make and revoke, beside those of the token file.
+
+_OPEN: Final = (
+    "this server lets everybody in, so a token would protect nothing: make it demand one first, with --http-token-file"
+)
+
+
+class TokenShape(msgspec.Struct, frozen=True):
+    """A token without its text. `used_at` and `used_from` tell of its last use, some minutes late."""
+
+    name: str
+    roles: tuple[str, ...]
+    created_at: str | None
+    created_by: str
+    expires_at: str | None
+    used_at: str | None
+    used_from: str
+    expired: bool
+
+
+class NewTokenShape(TokenShape, frozen=True):
+    """A new token with its text."""
+
+    token: str
+
+
+class TokenRoutes:
+    def __init__(self, context: Context) -> None:
+        self._mirror = context.services.mirror
+        self._tokens = context.services.tokens
+        self._now = context.services.now
+
+    def routes(self) -> list[web.RouteDef]:
+        return [
+            web.get("/v1/tokens", self.all),
+            web.post("/v1/tokens", self.create),
+            web.delete("/v1/tokens/{token}", self.revoke),
+        ]
+
+    @needs(Need.ADMIN)
+    async def all(self, request: web.Request) -> web.Response:
+        held = sorted(self._mirror.tokens.items())
+        return answer(request, [self._shape(name, token.value) for name, token in held if not token.value.revoked])
+
+    @needs(Need.ADMIN)
+    async def create(self, request: web.Request) -> web.Response:
+        """Make a token. Only this answer has its text."""
+        if caller(request) is EVERYBODY:
+            raise Problem(409, _OPEN)
+        data = await json_object(request)
+        if unknown := unknown_fields(TokenSpec, data):  # a misspelt expiry would make a token that lasts for ever
+            raise SpecError(unknown)
+        spec, now = validated(TokenSpec, data), self._now()
+        expires = spec.expires(now)
+        if 0 < expires <= now:
+            raise invalid(("expires_at", "is in the past: write a later time"))
+        text, record = await self._tokens.create(spec.name, spec.roles, expires, by=by(request))
+        shape = NewTokenShape(**msgspec.structs.asdict(self._shape(spec.name, record)), token=text)
+        return answer(request, shape, status=201)
+
+    @needs(Need.ADMIN)
+    async def revoke(self, request: web.Request) -> web.Response:
+        name = request.match_info["token"]
+        record = await self._tokens.revoke(name, by=by(request))
+        if record is None:
+            raise Problem(404, f"there is no token {name[:80]!r}: GET /v1/tokens lists them")
+        return answer(request, self._shape(name, record))
+
+    def _shape(self, name: str, token: TokenRecord) -> TokenShape:
+        return TokenShape(
+            name=name,
+            roles=token.roles,
+            created_at=time_or_null(token.since),
+            created_by=token.by,
+            expires_at=time_or_null(token.expires),
+            used_at=time_or_null(token.used),
+            used_from=token.used_from,
+            expired=token.expired(self._now()),
+        )
+
+
+# ---- The sessions of people who have signed in at the identity provider.
+
+
+class SessionRoutes:
+    def __init__(self, context: Context, callers: Callers) -> None:
+        self._sessions = context.services.sessions
+        self._callers = callers
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get("/v1/sessions", self.all), web.delete("/v1/sessions/{session}", self.end)]
+
+    @needs(Need.ADMIN)
+    async def all(self, request: web.Request) -> web.Response:
+        return answer(request, [self._shape(id, session) for id, session in self._sessions.open().items()])
+
+    @needs(Need.ADMIN)
+    async def end(self, request: web.Request) -> web.Response:
+        id = request.match_info["session"]
+        session = await self._sessions.end(id, by=by(request))
+        if session is None:
+            raise Problem(404, f"there is no session {id[:100]!r}: GET /v1/sessions lists them")
+        return answer(request, self._shape(id, session))
+
+    def _shape(self, id: str, session: WebSession) -> dict[str, Any]:
+        return {
+            "id": id,
+            "name": session.name,
+            "roles": [role.name for role in self._callers.access_of_person(Person(session.name, session.groups)).roles],
+            "created_at": time_or_null(session.since),
+            "expires_at": time_or_null(session.expires),
+            "used_at": time_or_null(session.used),
+            "from": session.used_from,
+        }

@@ -1,0 +1,154 @@
+"""The routes by which hosts report the runs of external jobs."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from aiohttp import web
+
+from dkronpy.api.access import by, needs
+from dkronpy.api.answers import Problem, answer, invalid
+from dkronpy.api.context import Context
+from dkronpy.api.requests import integer, json_object, read_body
+from dkronpy.model.access import Need
+from dkronpy.model.activity import Action, Kind
+from dkronpy.model.execution import execution_id
+from dkronpy.model.external_runs import Ping
+from dkronpy.model.fields import validated
+from dkronpy.model.order import Key
+from dkronpy.model.requests import RunSpec, is_run_id
+
+# ---- PUT /v1/jobs/{job}/records/{id}: hosts report the runs of jobs that run elsewhere.
+
+MAX_OUTPUT: Final = 16 << 20
+"""The most bytes of output in one request."""
+
+
+class RecordRoutes:
+    def __init__(self, context: Context) -> None:
+        self._records = context.services.records
+        self._acts = context.services.acts
+
+    def routes(self) -> list[web.RouteDef]:
+        return [
+            web.put("/v1/jobs/{job}/records/{id}", self.put),
+            web.put("/v1/jobs/{job}/records/{id}/output", self.put_output),
+        ]
+
+    @needs(Need.RUN)
+    async def put(self, request: web.Request) -> web.Response:
+        """Store the start or the end of a run, and return the id of its execution."""
+        name, id = _named(request)
+        spec = validated(RunSpec, await json_object(request))
+        key = await self._records.put(name, id, spec, by=by(request))
+        self._acts.note(by(request), Action.REPORTED, Kind.RUN, name)
+        return _stored(request, key)
+
+    @needs(Need.RUN)
+    async def put_output(self, request: web.Request) -> web.Response:
+        """Store part of a run's output. The body has the bytes from `offset` on."""
+        name, id = _named(request)
+        offset = integer(request, "offset", 0)
+        data = await read_body(request.clone(client_max_size=MAX_OUTPUT))
+        return _stored(request, await self._records.put_output(name, id, offset, data))
+
+
+def _stored(request: web.Request, key: Key) -> web.Response:
+    job, group, attempt, node = key
+    return answer(request, {"job_name": job, "execution": execution_id(group, attempt, node)})
+
+
+def _named(request: web.Request) -> tuple[str, str]:
+    """Return the job and the run's id. Raises Problem 400."""
+    id = request.match_info["id"]
+    if not is_run_id(id):
+        raise Problem(400, f"{id[:80]!r} can't identify a run: use 1 to 64 letters, digits and '-'")
+    return request.match_info["job"], id
+
+
+# ---- /v1/ping/KEY: jobs that run elsewhere report their start and end with simple requests, as to Healthchecks.
+#
+# The key stands for a token, and names one job. It is part of the path, which is never logged.
+
+PING: Final = "/v1/ping/{key}"
+"""The route that needs no token."""
+SIGNAL: Final = f"{PING}/{{signal}}"
+MAX_PING_OUTPUT: Final = 100_000
+"""How many bytes of a request's body are kept."""
+_RUN: Final = re.compile(r"[A-Za-z0-9-]{0,59}")
+_PRIVATE: Final = {"Cache-Control": "no-store"}
+
+
+class PingRoutes:
+    def __init__(self, context: Context) -> None:
+        self._pings = context.services.pings
+        self._acts = context.services.acts
+        self._settings = context.services.settings
+
+    def routes(self) -> list[web.RouteDef]:
+        return [
+            web.get("/v1/jobs/{job}/ping", self.get),
+            web.post("/v1/jobs/{job}/ping", self.renew),
+            web.get(PING, self.ping),
+            web.post(PING, self.ping),
+            web.get(SIGNAL, self.ping),
+            web.post(SIGNAL, self.ping),
+        ]
+
+    @needs(Need.EDIT)
+    async def get(self, request: web.Request) -> web.Response:
+        """Return the job's ping URL. The first request creates it."""
+        response = await self._url(request, renew=False)
+        self._acts.note(by(request), Action.READ, Kind.PING, request.match_info["job"])
+        return response
+
+    @needs(Need.EDIT)
+    async def renew(self, request: web.Request) -> web.Response:
+        """Replace the job's ping URL by a new one."""
+        return await self._url(request, renew=True)
+
+    async def _url(self, request: web.Request, *, renew: bool) -> web.Response:
+        name = request.match_info["job"]
+        path = f"/v1/ping/{await self._pings.key(name, by=by(request), renew=renew)}"
+        public = self._settings().public_url
+        return answer(request, {"job_name": name, "path": path, "url": public and public + path}, headers=_PRIVATE)
+
+    @needs(Need.NOTHING)
+    async def ping(self, request: web.Request) -> web.Response:
+        """Store what the ping reports. The body is output of the run."""
+        signal, run = request.match_info.get("signal", "0"), request.query.get("rid", "")
+        if not _RUN.fullmatch(run):
+            raise invalid(("rid", "must have at most 59 letters, digits and '-'"))
+        output = await _beginning(request)
+        host = request.remote or "unknown"
+        match signal:
+            case "start" | "log":
+                ends, code = False, None
+            case "fail":
+                ends, code = True, None
+            case _ if signal.isascii() and signal.isdigit() and len(signal) < 4 and int(signal) < 256:
+                ends, code = True, int(signal)
+            case _:
+                raise Problem(404, f"a ping can't end in {signal[:40]!r}: use start, fail, log or an exit code")
+        await self._pings.ping(
+            request.match_info["key"],
+            run,
+            lambda now: Ping(now, host, signal == "start", ends, code, len(output)),
+            output,
+        )
+        return web.Response(text="OK", headers=_PRIVATE)
+
+
+async def _beginning(request: web.Request) -> bytes:
+    """Return the first bytes of the body, and ignore the others."""
+    kept = bytearray()
+    async for data in request.content.iter_any():
+        kept += data[: MAX_PING_OUTPUT - len(kept)]
+    return bytes(kept)
+
+
+def is_ping(request: web.Request) -> bool:
+    """Whether the request is a ping. It needs no token, and its path is a secret."""
+    resource = request.match_info.route.resource
+    return resource is not None and resource.canonical in (PING, SIGNAL)

@@ -1,0 +1,154 @@
+"""The routes for monitoring: health and metrics."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Iterable, Sequence
+from typing import Any, Final
+
+from aiohttp import web
+from prometheus_client import CONTENT_TYPE_LATEST, generate_latest
+from prometheus_client.metrics_core import Metric
+from prometheus_client.registry import Collector
+
+from dkronpy.api.access import needs
+from dkronpy.api.answers import answer
+from dkronpy.api.context import Context
+from dkronpy.api.shapes import time_or_null
+from dkronpy.history.contract import History, HistoryError
+from dkronpy.metrics import Metrics
+from dkronpy.model.access import Need
+
+# ---- Checks whether the history is available. Only the leader writes to it, so the other servers need a check.
+
+EVERY: Final = 5.0
+"""The seconds between two checks, as long as the result is requested."""
+PATIENCE: Final = 10.0
+"""How many seconds the history may take to respond."""
+
+
+class HistoryCheck:
+    """Checks the history by reading an execution that does not exist."""
+
+    def __init__(self, history: History) -> None:
+        self._history = history
+        self._running: asyncio.Task[None] | None = None
+        self._next = 0.0
+        self.answers = True
+        """The result of the last check."""
+
+    def check(self) -> asyncio.Task[None]:
+        """Return the task of the current or latest check. Starts a new check if that one is too old."""
+        now = asyncio.get_running_loop().time()
+        if self._running is None or (self._running.done() and now >= self._next):
+            self._next = now + EVERY
+            self._running = asyncio.create_task(self._run())
+            self._running.add_done_callback(
+                lambda done: done.cancelled() or done.exception()
+            )  # marks a failure as seen, in case nothing awaits the task
+        return self._running
+
+    async def _run(self) -> None:
+        try:
+            async with asyncio.timeout(PATIENCE):
+                await self._history.get("", 0, 0, "")
+        except (HistoryError, TimeoutError):
+            self.answers = False
+        else:
+            self.answers = True
+
+
+# ---- /health, /readiness and /liveness: whether anything is wrong, whether to send requests, and whether to restart.
+
+
+class HealthRoutes:
+    def __init__(self, context: Context) -> None:
+        self._services = context.services
+        self._cluster = context.services.cluster
+
+    def routes(self) -> list[web.RouteDef]:
+        return [
+            web.get("/health", self.health),
+            web.get("/readiness", self.readiness),
+            web.get("/liveness", self.liveness),
+        ]
+
+    @needs(Need.NOTHING)
+    async def health(self, request: web.Request) -> web.Response:
+        """Return 503 while this server has a problem that needs attention. Alarms and outages don't change the status:
+        otherwise a load balancer would take out every server."""
+        issues = [*self._services.faults()]
+        body: dict[str, Any] = {
+            "status": "unhealthy" if issues else "healthy",
+            "leader": self._cluster.leading(),
+            "leader_name": self._cluster.leader(),
+            **self._store(),
+        }
+        if issues:
+            body["issues"] = issues
+        if warnings := [*self._services.warnings()]:
+            body["warnings"] = warnings
+        mirror = self._services.mirror
+        if alarms := [*mirror.open_alarms]:  # only names: texts may contain those of jobs, and this needs no token
+            body["alarms"] = alarms
+        if mirror.outages:
+            body["jobs_in_outage"] = len(mirror.outages)
+        return answer(request, body, status=503 if issues else 200)
+
+    @needs(Need.NOTHING)
+    async def readiness(self, request: web.Request) -> web.Response:
+        """Return 503 once the server is stopping. While the store is unavailable, the server still handles reads."""
+        stops = self._cluster.stopping()
+        body = {"status": "stopping" if stops else "ready", **self._store()}
+        return answer(request, body, status=503 if stops else 200)
+
+    @needs(Need.NOTHING)
+    async def liveness(self, request: web.Request) -> web.Response:
+        """Return 200. A server whose event loop hangs can't respond, and one that loses an essential part exits by
+        itself."""
+        return answer(request, {"status": "alive"})
+
+    def _store(self) -> dict[str, Any]:
+        since = self._services.stale_since()
+        return {"store": "ok"} if since is None else {"store": "unavailable", "stale_since": time_or_null(since)}
+
+
+# ---- GET /metrics: the metrics in Prometheus' text format.
+
+
+class MetricsRoutes:
+    def __init__(self, metrics: Metrics) -> None:
+        self._metrics = metrics
+        self._writing = asyncio.Lock()
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.get("/metrics", self.get)]
+
+    @needs(Need.VIEW_ALL)
+    async def get(self, request: web.Request) -> web.Response:
+        """Return all metrics. They are collected in the event loop, which owns the data, and formatted in a thread,
+        because that takes longer."""
+        async with self._writing:
+            metrics, lead = self._metrics, self._metrics.lead
+            begun = time.perf_counter()
+            families = list(metrics.registry.collect())
+            rows = None if lead is None else (lead.rows(), lead.running())
+
+            def written() -> bytes:
+                texts = [generate_latest(_Collected(families)).decode()]
+                if rows is not None:
+                    texts.extend(metrics.text.parts(*rows))
+                    texts.append(metrics.text.about(time.perf_counter() - begun))
+                return "".join(texts).encode()  # more than 200 MB with 100,000 jobs, so copy it only once
+
+            body = await asyncio.to_thread(written)
+        return web.Response(body=body, headers={"Content-Type": CONTENT_TYPE_LATEST})
+
+
+class _Collected(Collector):
+    def __init__(self, families: Sequence[Metric]) -> None:
+        self._families = families
+
+    def collect(self) -> Iterable[Metric]:
+        return self._families

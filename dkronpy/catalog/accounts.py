@@ -1,0 +1,256 @@
+"""Writes roles, tokens and sessions."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import logging
+import secrets
+from collections.abc import Callable, Sequence
+from typing import Final, Generic, TypeVar
+
+from msgspec.structs import replace
+
+from dkronpy.catalog.keys import Keys, RecordKind, encode
+from dkronpy.catalog.mirror import Change, Mirror
+from dkronpy.catalog.writing import HasDependents, JobError, NameTaken, Writer, guard
+from dkronpy.model.access import BUILT_IN, Role
+from dkronpy.model.activity import Action, Kind
+from dkronpy.model.credentials import TokenRecord, WebSession, digest_of, new_token
+from dkronpy.model.units import SECOND, parse_duration
+from dkronpy.store.contract import Delete, Guard, Operation, Put, Store, StoreError
+
+log = logging.getLogger(__name__)
+
+# ---- Notes when records were last used, and from where, without a write for each use.
+
+Used = TypeVar("Used", TokenRecord, WebSession)
+
+APART: Final = 300 * SECOND
+"""How long (ns) after a record's last use that is stored no further one is."""
+_PAUSE: Final = 5.0
+"""Seconds between checks whether uses have to be written."""
+
+
+class Uses(Writer, Generic[Used]):
+    """The uses of the records of one kind."""
+
+    def __init__(
+        self, store: Store, mirror: Mirror, keys: Keys, now: Callable[[], int], kind: RecordKind[str, Used]
+    ) -> None:
+        super().__init__(store, mirror, keys, now)
+        self._kind = kind
+        self._last: dict[str, tuple[int, str]] = {}
+        """The last use of each record, as time (ns) and address, until it is written."""
+
+    def note(self, id: str, address: str) -> None:
+        """Note that a request from this address has used a record. `write` writes it later."""
+        self._last[id] = self._now(), address
+
+    async def run(self) -> None:
+        """Write the uses until cancelled."""
+        while True:
+            await asyncio.sleep(_PAUSE)
+            try:
+                await self.write()
+            except StoreError as error:
+                log.warning("the last use of %s can't be written: %s; trying again", self._kind.name, error)
+
+    async def write(self) -> None:
+        """Write the last use of each record, unless another one was stored in the last minutes. Raises StoreError."""
+        for id, use in [*self._last.items()]:
+            held = self._mirror.get(self._kind, id)
+            if held is not None:
+                if self._now() - held.value.used < APART:
+                    continue
+                await self._update(self._kind, id, functools.partial(_with_use, *use))
+            if self._last[id] == use:
+                del self._last[id]
+
+
+def _with_use(at: int, address: str, record: Used | None) -> Used | None:
+    """Return the record with this use, if it is the last one."""
+    if record is None or at <= max(record.used, record.since):
+        return record
+    return replace(record, used=at, used_from=address)
+
+
+# ---- The roles that administrators define, beside those that are built in.
+
+_SHOWN: Final = 10
+"""The most tokens that an error names."""
+
+
+class Roles(Writer):
+    async def put(self, role: Role, *, by: str) -> tuple[Role | None, Role]:
+        """Write a role that is not built in. Return the old and the new one."""
+
+        def make(old: Role | None) -> Role:
+            new = replace(role, since=self._now(), by=by)
+            return new if old is None or old.document() != new.document() else old
+
+        return await self._update(
+            self._keys.role, role.name, make, lambda old, new: self._edit(by, Kind.ROLE, role.name, old, new)
+        )
+
+    async def delete(self, name: str, *, by: str) -> Role | None:
+        """Delete a role, and return it as it was; None if there is none. Raises HasDependents if tokens have it."""
+
+        def make(_: Role | None) -> None:
+            users = [token for token, held in sorted(self._mirror.tokens.items()) if held.value.has(name)]
+            if users:
+                more = f" and {len(users) - _SHOWN} more" if len(users) > _SHOWN else ""
+                raise HasDependents(
+                    "tokens", f"tokens have role {name!r}: {', '.join(users[:_SHOWN])}{more}; revoke them first"
+                )
+
+        old, _ = await self._update(
+            self._keys.role, name, make, lambda old, _: self._edit(by, Kind.ROLE, name, old, None)
+        )
+        return old
+
+
+def all_roles(mirror: Mirror) -> dict[str, Role]:
+    """Return every role by name, the built-in ones first."""
+    stored = {name: held.value for name, held in sorted(mirror.roles.items())}
+    return {**BUILT_IN, **{name: role for name, role in stored.items() if name not in BUILT_IN}}
+
+
+# ---- Tokens that administrators make, and when they were last used.
+
+REMEMBERED: Final = parse_duration("30d")
+"""How long (ns) the record of a revoked token stays, so that its users are told."""
+_TOKENS_SWEPT: Final = 5
+"""The most old records that are deleted when a token is made."""
+
+
+class Tokens(Writer):
+    def __init__(self, store: Store, mirror: Mirror, keys: Keys, now: Callable[[], int]) -> None:
+        super().__init__(store, mirror, keys, now)
+        self.uses = Uses(store, mirror, keys, now, keys.token)
+        self._names: dict[str, str] | None = None
+        """By digest, until a token changes."""
+        mirror.subscribe(self._changed)
+
+    def _changed(self, changes: Sequence[Change]) -> None:
+        if self._keys.token.name in {change.kind for change in changes}:
+            self._names = None
+
+    def find(self, text: str) -> tuple[str, TokenRecord] | None:
+        """Return the name and the record of a token, which may have expired."""
+        if self._names is None:
+            self._names = {held.value.digest: name for name, held in self._mirror.tokens.items()}
+        name = self._names.get(digest_of(text))
+        return None if name is None else (name, self._mirror.tokens[name].value)
+
+    async def create(self, name: str, roles: Sequence[str], expires: int, *, by: str) -> tuple[str, TokenRecord]:
+        """Make a token that has these roles until it `expires` (0: for ever). Return its text, which can't be read
+        again later, and its record. Raises NameTaken, and JobError if there is no such role."""
+        text = new_token()
+        while True:
+            now = self._now()
+            self._check_roles(roles)
+            held = self._mirror.tokens.get(name)
+            if held is not None and not held.value.revoked:
+                raise NameTaken("name", f"there is a token {name!r} already: revoke it, or choose another name")
+            record = TokenRecord(digest_of(text), tuple(dict.fromkeys(roles)), now, by, expires)
+            key = self._keys.token(name)
+            granted = [guard(self._keys.role(role), self._mirror.roles.get(role)) for role in record.roles]
+            guards = [guard(key, held), *granted]
+            operations: list[Operation] = [Put(key, encode(record))]
+            operations.append(self._act(by, Action.CREATED, Kind.TOKEN, name, detail=", ".join(record.roles)))
+            for old in self._forgotten(now, name):
+                guards.append(guard(self._keys.token(old), self._mirror.tokens[old]))
+                operations.append(Delete(self._keys.token(old)))
+            # Writing the roles again, unchanged, stops a deletion that began before the token was there.
+            stored = [await self._store.get(role.key) for role in granted]
+            operations += [Put(entry.key, entry.value) for entry in stored if entry is not None]
+            if await self._commit(guards, operations) is not None:
+                return text, record
+
+    def _check_roles(self, roles: Sequence[str]) -> None:
+        known = all_roles(self._mirror)
+        for index, role in enumerate(roles):
+            if role not in known:
+                raise JobError(f"roles.{index}", f"there is no role {role!r}: choose from {', '.join(known)}")
+
+    def _forgotten(self, now: int, new: str) -> list[str]:
+        """Return some tokens that were revoked long ago."""
+        tokens = self._mirror.tokens.items()
+        return [name for name, held in tokens if 0 < held.value.revoked < now - REMEMBERED and name != new][
+            :_TOKENS_SWEPT
+        ]
+
+    async def revoke(self, name: str, *, by: str) -> TokenRecord | None:
+        """Let a token allow nothing any more, and return it as it was; None if there is none."""
+
+        def make(old: TokenRecord | None) -> TokenRecord | None:
+            return old if old is None or old.revoked else replace(old, revoked=self._now())
+
+        old, _ = await self._update(
+            self._keys.token, name, make, lambda _old, _new: self._act(by, Action.DELETED, Kind.TOKEN, name)
+        )
+        return None if old is None or old.revoked else old
+
+
+# ---- Sessions of people who have signed in. Every server knows them.
+
+_SESSIONS_SWEPT: Final = 20
+"""Expired sessions that are deleted when a new one begins."""
+
+
+class Sessions(Writer):
+    def __init__(self, store: Store, mirror: Mirror, keys: Keys, now: Callable[[], int]) -> None:
+        super().__init__(store, mirror, keys, now)
+        self.uses = Uses(store, mirror, keys, now, keys.session)
+
+    def find(self, cookie: str) -> tuple[str, WebSession] | None:
+        """Return the id and the record of the session with this cookie; None if it has ended."""
+        id = digest_of(cookie)
+        held = self._mirror.sessions.get(id)
+        return None if held is None or held.value.expires <= self._now() else (id, held.value)
+
+    def open(self) -> dict[str, WebSession]:
+        """Return the sessions that have not ended, by id, the newest first."""
+        now = self._now()
+        found = {id: held.value for id, held in self._mirror.sessions.items() if held.value.expires > now}
+        return dict(sorted(found.items(), key=lambda item: item[1].since, reverse=True))
+
+    async def begin(self, session: WebSession) -> str:
+        """Store a new session, which begins now, and return its cookie."""
+        cookie = secrets.token_urlsafe(32)
+        key = self._keys.session(digest_of(cookie))
+        now = self._now()
+        old = [id for id, held in self._mirror.sessions.items() if held.value.expires <= now][:_SESSIONS_SWEPT]
+        operations: list[Operation] = [Put(key, encode(session))]
+        operations += [Delete(self._keys.session(id)) for id in old]
+        operations.append(self._act(session.name, Action.SIGNED_IN, Kind.SESSION, session.name))
+        await self._commit([Guard(key, 0)], operations)
+        return cookie
+
+    async def end(self, id: str, *, by: str) -> WebSession | None:
+        """End a session and return it as it was; None if there is none."""
+        old, _ = await self._update(
+            self._keys.session,
+            id,
+            lambda _: None,
+            lambda old, _: self._ended(by, "" if old is None else old.name),
+        )
+        return old
+
+    def _ended(self, by: str, name: str) -> Put:
+        return self._act(by, Action.SIGNED_OUT if by == name else Action.ENDED, Kind.SESSION, name)
+
+    async def end_at_provider(self, issuer: str, subject: str, provider_session: str, *, by: str) -> int:
+        """End the sessions that began with this sign-in at the provider, or without `provider_session`, all of this
+        person. Return how many there were."""
+        ended = [
+            id
+            for id, session in self.open().items()
+            if session.issuer == issuer
+            and (not subject or session.subject == subject)
+            and (not provider_session or session.provider_session == provider_session)
+        ]
+        for id in ended:
+            await self.end(id, by=by)
+        return len(ended)

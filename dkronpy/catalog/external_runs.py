@@ -1,0 +1,291 @@
+"""Writes what hosts report about the runs of external jobs."""
+
+from __future__ import annotations
+
+import logging
+import secrets
+import zlib
+from collections.abc import Callable, Sequence
+from typing import Final
+
+import msgspec
+
+from dkronpy.catalog.keys import Keys, encode
+from dkronpy.catalog.mirror import Change, Held, Mirror
+from dkronpy.catalog.output_feed import OutputFeed
+from dkronpy.catalog.writing import JobError, JobNotFound, RunsHere, Writer, guard
+from dkronpy.history.contract import History, HistoryError, Query
+from dkronpy.model.activity import Action, Kind
+from dkronpy.model.execution import Execution, OutputChunk, Reason, State, Trigger
+from dkronpy.model.external_runs import HostReport, Ping, PingKey
+from dkronpy.model.fields import MAX_TEXT
+from dkronpy.model.job import Job
+from dkronpy.model.order import Key
+from dkronpy.model.requests import RunSpec
+from dkronpy.model.units import SECOND
+from dkronpy.planning.board import KEPT
+from dkronpy.planning.clock_correction import TOLERANCE
+from dkronpy.planning.elsewhere import ended, most_early
+from dkronpy.planning.fires import readable_schedule
+from dkronpy.planning.results import MAX_ERROR, finished
+from dkronpy.store.contract import Operation, Put, Store
+
+log = logging.getLogger(__name__)
+
+# ---- Stores what hosts report about runs elsewhere. Any server can do that, also while nobody leads.
+
+GROUP_OFFSET: Final = SECOND // 20
+"""A run gets a group up to this many ns after its start. That keeps it apart from a fire at the same time and from runs
+on other hosts."""
+AROUND: Final = 3600 * SECOND
+"""How far (ns) from its start a run is looked for in the history, because its host's clock may have been set."""
+_NEWEST: Final = 20
+"""Among how many executions the newest fire is looked for. The others are runs without a fire."""
+_PIECE: Final = 1 << 20
+"""How many bytes of output are copied at a time."""
+
+
+class Records(Writer):
+    def __init__(
+        self, store: Store, mirror: Mirror, keys: Keys, now: Callable[[], int], history: History, feed: OutputFeed
+    ) -> None:
+        super().__init__(store, mirror, keys, now)
+        self._history = history
+        self._feed = feed
+
+    async def put(self, name: str, id: str, spec: RunSpec, *, by: str) -> Key:
+        """Store what a host reports about its run `id`, and return the key of the run's execution. Reports may come
+        late, repeatedly and in any order.
+
+        Raises JobNotFound, RunsHere, and HistoryError if the history is needed to recognise an old run."""
+        while True:
+            now = self._now()
+            held = self._held(name, id)
+            new = _report(spec, now, by)
+            if held is None:
+                job = self.external(name)
+                started = new.started or now
+                # A run stays in the store for some time after its end, so a newer one isn't in the history alone.
+                stored = await self._stored(name, id, started) if started < now - KEPT // 2 else None
+                if stored is not None:
+                    return await self._replace_lost(stored, new)
+                new = await self.placed(job, id, new)
+            else:
+                new = held.value.joined(new)
+                if not held.value.host:
+                    missed = await self._missed(self.external(name), new.local or new.started or now)
+                    new = msgspec.structs.replace(new, missed=missed)
+            key, place = (name, new.group, 1, new.host), self._keys.host_report(name, id)
+            early = None if held is None or held.value.host else (name, new.group, 1, "")
+            if early is not None:
+                await self._copy_output(early, key)
+            if held is not None and new == held.value:
+                if await self._confirm(place, held):
+                    return key
+            elif await self._commit([guard(place, held)], [Put(place, encode(new))]) is not None:
+                if early is not None:  # more may have arrived before the commit
+                    await self._copy_output(early, key)
+                    await self._history.write([Execution(*early)], [])  # output can only be deleted with its execution
+                    await self._history.rewrite(name, {early: None})
+                return key
+
+    async def put_output(self, name: str, id: str, offset: int, data: bytes) -> Key:
+        """Store part of a run's output, and return the key of the run's execution. The output may arrive before the
+        first report of the run. Then the key is preliminary. Raises what `put` raises."""
+        while True:
+            held = self._held(name, id)
+            if held is None:
+                job = self.external(name)
+                stored = await self._stored(name, id)
+                if stored is None:
+                    now, place = self._now(), self._keys.host_report(name, id)
+                    report = HostReport(self._group(job, id, now), max(now, job.created))
+                    await self._commit([guard(place, None)], [Put(place, encode(report))])
+                    continue
+                key = stored.key
+            else:
+                key = (name, held.value.group, 1, held.value.host)
+            await self._history.write_output(OutputChunk(*key, offset, data))
+            self._feed.grew(key)
+            # If the host is known by now, the output has to be stored under its name.
+            if key[3] or await self._confirm(self._keys.host_report(name, id), held):
+                return key
+
+    def _held(self, name: str, id: str) -> Held[HostReport] | None:
+        """Return what is known of a run. Raises JobNotFound."""
+        if name not in self._mirror.jobs:
+            raise JobNotFound(name)
+        return self._mirror.host_reports.get((name, id))
+
+    def external(self, name: str) -> Job:
+        """Return a job that runs elsewhere. Raises JobNotFound, RunsHere."""
+        held = self._mirror.jobs.get(name)
+        if held is None:
+            raise JobNotFound(name)
+        if not held.value.external:
+            raise RunsHere(name, held.value.executor)
+        return held.value
+
+    async def placed(self, job: Job, id: str, report: HostReport) -> HostReport:
+        """Return the first report of a run with its group, and the missed fire that it makes up for."""
+        started = report.started or report.finished or report.at
+        missed = await self._missed(job, report.local or started)
+        at = max(report.at, job.created)  # the clock of the server that wrote the job may be ahead
+        return msgspec.structs.replace(report, group=self._group(job, id, started), at=at, missed=missed)
+
+    def _group(self, job: Job, id: str, started: int) -> int:
+        """Return a free group for a run."""
+        return self._free_group(job.name, max(started, job.created) + 1 + zlib.crc32(id.encode()) % GROUP_OFFSET)
+
+    async def _stored(self, name: str, id: str, started: int | None = None) -> Execution | None:
+        """Return the execution of the run `id` if it has left the store. `started` limits when it started."""
+        for execution in await self._history.find(id):
+            if execution.job == name and (started is None or abs(execution.group - started) <= AROUND):
+                return execution
+        return None
+
+    async def _replace_lost(self, execution: Execution, report: HostReport) -> Key:
+        """Let a late result replace the state `lost`."""
+        if execution.state is State.LOST and report.finished is not None:
+            await self._history.write([finished(execution, ended(execution.key, report))], [])
+            self._feed.grew(execution.key)
+        return execution.key
+
+    async def _missed(self, job: Job, started: int) -> int:
+        """Return the group of the newest fire before this start if it was missed, or 0."""
+        held = self._mirror.states.get(job.name)
+        if held is None or (missed := held.value.last_missed) is None:
+            return 0
+        if missed < max(held.value.last_success or 0, held.value.last_error or 0) <= started:
+            return 0  # the job has run since
+        latest = started + min(TOLERANCE, most_early(readable_schedule(job), job, started))
+        runs = self._mirror.executions.get(job.name, {}).values()
+        if any(run.value.waits and run.value.fire <= latest for run in runs):
+            return 0  # the run belongs to a fire that waits for it
+        query = Query(job=job.name, until=latest)
+        try:
+            page = await self._history.query(query, limit=_NEWEST)
+        except HistoryError:
+            return 0  # the run is recorded all the same, and the fire stays missed
+        newest = next((e for e in page.executions if e.trigger is Trigger.SCHEDULE), None)
+        alone = newest is not None and newest.state is State.MISSED and newest.count == 1
+        return newest.group if newest is not None and alone and newest.reason == Reason.NO_REPORT else 0
+
+    async def _copy_output(self, old: Key, new: Key) -> None:
+        """Copy output that arrived before the name of the host."""
+        offset = 0
+        while (piece := await self._history.output(*old, offset=offset, limit=_PIECE)).data:
+            await self._history.write_output(OutputChunk(*new, piece.start, piece.data))
+            offset = piece.start + len(piece.data)
+
+
+def _report(spec: RunSpec, now: int, by: str) -> HostReport:
+    """Return what the host says, with times by the servers' clock. `now` is the time (ns) when it arrived."""
+    ahead = 0 if spec.now is None else spec.now - now
+    if abs(ahead) <= TOLERANCE:  # it may also have been on its way for that long
+        ahead = 0
+    ahead = max(ahead, (spec.started_at or 0) - now, (spec.finished_at or 0) - now)  # nothing lies in the future
+    started = None if spec.started_at is None else max(spec.started_at - ahead, 0)
+    end = None if spec.finished_at is None else max(spec.finished_at - ahead, started or 0)
+    return HostReport(
+        group=0,
+        at=now,
+        host=spec.host,
+        started=started,
+        local=(spec.started_at or 0) if ahead else 0,
+        finished=end,
+        exit_code=spec.exit_code,
+        error=spec.error[:MAX_ERROR],
+        output_size=spec.output_size,
+        usage=spec.usage,
+        command=spec.command[:MAX_TEXT],
+        by=by,
+    )
+
+
+# ---- The ping URLs of jobs that run elsewhere, and what the pings report.
+
+
+class PingNotFound(JobError):
+    """No job has this key."""
+
+    def __init__(self) -> None:
+        super().__init__("", "there is no such ping URL: it is mistyped, or was renewed")
+
+
+class Pings(Writer):
+    def __init__(self, store: Store, mirror: Mirror, keys: Keys, now: Callable[[], int], records: Records) -> None:
+        super().__init__(store, mirror, keys, now)
+        self._records = records
+        self._jobs: dict[str, str] = {}
+        """The job of each key."""
+        mirror.subscribe(self._changed)
+
+    def _changed(self, changes: Sequence[Change]) -> None:
+        for change in changes:
+            if change.kind == self._keys.ping.name:
+                if change.old is not None:
+                    self._jobs.pop(change.old.key, None)
+                if change.new is not None:
+                    self._jobs[change.new.key] = change.name
+
+    async def key(self, name: str, *, by: str, renew: bool = False) -> str:
+        """Return the key in a job's ping URL. With `renew`, make a new one, and the old one no longer works. Raises
+        JobNotFound, RunsHere."""
+        job = self._records.external(name)
+
+        def make(old: PingKey | None) -> PingKey:
+            if old is not None and old.since >= job.created and not renew:
+                return old
+            return PingKey(secrets.token_hex(16), max(self._now(), job.created), by)
+
+        _, made = await self._update(
+            self._keys.ping,
+            name,
+            make,
+            lambda old, _: self._act(by, Action.CREATED if old is None else Action.CHANGED, Kind.PING, name),
+        )
+        return made.key
+
+    async def ping(self, key: str, run: str, make: Callable[[int], Ping], output: bytes) -> None:
+        """Store a ping that came now. `run` tells overlapping runs apart; if it is empty, the ping belongs to the job's
+        newest run, or begins a new one. Raises PingNotFound, RunsHere."""
+        while True:
+            name = self._jobs.get(key, "")
+            held = self._mirror.pings.get(name)
+            if held is None or held.value.key != key:
+                raise PingNotFound
+            try:
+                job = self._records.external(name)
+            except JobNotFound:
+                raise PingNotFound from None
+            if held.value.since < job.created:
+                raise PingNotFound
+            ping = make(self._now())
+            id = f"ping-{run}" if run else held.value.last
+            last = self._mirror.host_reports.get((name, id))
+            guards, operations = [guard(self._keys.ping(name), held)], list[Operation]()
+            if not run and (ping.start or ping.end) and ping.begins(None if last is None else last.value):
+                if last is not None and last.value.finished is None:
+                    error = "the next run started before this one had reported its end"
+                    guards.append(guard(self._keys.host_report(name, id), last))
+                    lost = msgspec.structs.replace(last.value, lost=error)
+                    operations.append(Put(self._keys.host_report(name, id), encode(lost)))
+                id, last = f"ping-{secrets.token_hex(8)}", None
+                operations.append(Put(self._keys.ping(name), encode(msgspec.structs.replace(held.value, last=id))))
+            report = ping.added_to(None if last is None else last.value)
+            if report is None:
+                if await self._confirm(self._keys.ping(name), held):
+                    return
+                continue
+            if last is None:
+                report = await self._records.placed(job, id, report)
+            place = self._keys.host_report(name, id)
+            guards.append(guard(place, last))
+            if await self._commit(guards, [*operations, Put(place, encode(report))]) is not None:
+                break
+        if output:
+            try:
+                await self._records.put_output(name, id, report.output_size - len(output), output)
+            except HistoryError as error:
+                log.warning("the output of a ping is lost: %s", error, extra={"job": name})

@@ -1,1 +1,0 @@
-"""The executor `gcppubsub`: sends a message to a topic of Google Cloud Pub/Sub."""

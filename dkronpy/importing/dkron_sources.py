@@ -1,0 +1,134 @@
+"""Reads jobs from Dkron's files, from a running Dkron, or from another dkronpy server."""
+
+from __future__ import annotations
+
+import fcntl
+import time
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final
+from urllib.parse import quote
+
+import msgspec
+
+from dkronpy.backup.file import HEAD
+from dkronpy.client.transport import Transport
+from dkronpy.client.values import NotFound, Refused
+from dkronpy.files.documents import parse
+from dkronpy.files.kinds import begins_backup, kind_of_bytes
+from dkronpy.files.text import decoded, read_bytes
+from dkronpy.importing import bolt
+from dkronpy.importing.dump import Dump, DumpError, from_documents, from_pairs
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from dkronpy.client.values import Certificates
+
+# ---- Reads files of Dkron: the database of version 1, and JSON from its API.
+
+MAX_SIZE: Final = 1 << 30
+"""The largest file of jobs or executions, in bytes. Executions come with their output."""
+LOCK_WAIT: Final = 10.0
+"""Seconds to wait for a running Dkron, which locks the file for each write."""
+_INDEX: Final = 8
+"""Bytes before each value: Dkron's count of writes."""
+
+
+def read_boltdb(path: Path, keyspace: str) -> Dump:
+    """Read the database file of Dkron 1.x, which may be running. Raises OSError and DumpError."""
+    data = _locked(path)
+    found: list[tuple[str, bytes]] = []
+    buckets: set[str] = set()
+    try:
+        for (bucket, *rest), value in bolt.entries(data):
+            buckets.add(bucket.decode("utf-8", "replace"))
+            if len(rest) == 1 and bucket == keyspace.encode():
+                found.append((rest[0].decode(), value[_INDEX:]))
+        return from_pairs(found, keyspace)
+    except (bolt.BoltError, UnicodeDecodeError) as error:
+        kind = kind_of_bytes(data[:HEAD], str(path))
+        problem = f"it is {kind}" if kind and "import boltdb" not in kind else error
+        raise DumpError(f"{path}: {problem}") from error
+    except DumpError as error:
+        named = f" (the file has: {', '.join(sorted(buckets))})" if buckets - {keyspace} else ""
+        raise DumpError(f"{path}: {error}{named}") from error
+
+
+def read_json(path: Path, executions: Path | None) -> Dump:
+    """Read a file with a list of jobs, and perhaps one with executions. Raises OSError and DumpError."""
+    jobs = _decoded(path)
+    runs = None if executions is None else _decoded(executions)
+    try:
+        return from_documents(jobs, runs)
+    except DumpError as error:
+        place = executions if executions is not None and str(error).startswith("executions") else path
+        raise DumpError(f"{place}: {error}") from error
+
+
+def _locked(path: Path) -> bytes:
+    """Return a file's bytes, read while no other program writes it."""
+    with path.open("rb") as file:
+        end = time.monotonic() + LOCK_WAIT
+        while True:
+            try:
+                fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+                return file.read()
+            except BlockingIOError:
+                if time.monotonic() > end:
+                    raise DumpError(f"{path} is locked by another program: stop the Dkron that has it open") from None
+                time.sleep(0.05)
+
+
+def _decoded(path: Path) -> object:
+    """Return the JSON value of a file, or a list if it has several. Raises OSError and DumpError."""
+    data = b""
+    try:
+        with path.open("rb") as file:
+            data = read_bytes(file, MAX_SIZE)
+        if begins_backup(data[:HEAD]):
+            raise ValueError(f"it is {kind_of_bytes(data[:HEAD], str(path))}")
+        text = decoded(data)
+        try:
+            return msgspec.json.decode(text)
+        except (msgspec.DecodeError, RecursionError):  # find out where and why
+            found = parse(text, ".json")
+    except ValueError as error:
+        kind = "" if data.lstrip()[:1] in (b"[", b"{") else kind_of_bytes(data[:HEAD], str(path))
+        raise DumpError(f"{path}: {f'it is {kind}' if kind else error}") from error
+    if not found:
+        raise DumpError(f"{path}: it is empty")
+    return found[0] if len(found) == 1 else found
+
+
+# ---- Reads a running Dkron, or another dkronpy server, through its HTTP API.
+
+TIMEOUT = 60.0
+"""Seconds to wait for an answer. Old versions read their whole store for each list."""
+
+
+def read_server(url: str, files: Certificates, progress: Callable[[int, int], None]) -> Dump:
+    """Read all jobs and executions of the server at `url`, with `files` for https. Calls `progress(jobs read, total)`.
+    Raises ClientError and DumpError."""
+    try:
+        transport = Transport(url, "", TIMEOUT, files)
+    except ValueError as error:
+        raise DumpError(str(error)) from error
+    try:
+        try:
+            jobs: object = transport.request("GET", "/v1/jobs")[0]
+        except Refused as error:
+            if error.status == 401:
+                fix = "save its answer to GET /v1/jobs in a file, and import that"
+                raise DumpError(f"{url} requires a token, which an import does not send: {fix}") from error
+            raise
+        names = [str(name) for job in from_documents(jobs).jobs if (name := job.get("name"))]
+        executions: dict[str, Any] = {}
+        for number, name in enumerate(names, 1):
+            try:
+                executions[name] = transport.request("GET", f"/v1/jobs/{quote(name, safe='')}/executions")[0]
+            except NotFound:  # the job was deleted meanwhile, or has no executions
+                executions[name] = None
+            progress(number, len(names))
+        return from_documents(jobs, executions)
+    finally:
+        transport.close()

@@ -1,0 +1,160 @@
+"""The records of tokens, sessions, signed links and secrets."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import hmac
+import secrets
+from collections.abc import Container, Mapping
+from typing import Final
+
+import msgspec
+
+from dkronpy.model.environment import OPTIONS, secrets_in
+from dkronpy.model.job import Job
+
+# ---- Tokens that administrators make. The store has only their digests.
+
+PREFIX: Final = "dkron_"
+"""By this, people and scanners of source code recognise a token."""
+
+
+class TokenRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """A token with the names of its roles. `digest` is the SHA-256 of its text, in hex; times in ns."""
+
+    digest: str
+    roles: tuple[str, ...]
+    since: int
+    by: str
+    expires: int = 0
+    """0: never."""
+    revoked: int = 0
+    """When it was revoked; 0: it was not. The record stays for a while, so that its users are told."""
+    used: int = 0
+    """When it was last used, within some minutes; 0: never."""
+    used_from: str = ""
+    """The address from which it was last used."""
+
+    def has(self, role: str) -> bool:
+        return role in self.roles and not self.revoked
+
+    def expired(self, now: int) -> bool:
+        return 0 < self.expires <= now
+
+
+def new_token() -> str:
+    """Return a text that nobody can guess."""
+    return PREFIX + secrets.token_urlsafe(32)
+
+
+def digest_of(token: str) -> str:
+    """Return what a record keeps of a token, or of a session's cookie."""
+    return hashlib.sha256(token.encode("utf-8", "surrogateescape")).hexdigest()
+
+
+# ---- The sessions of people who have signed in at the identity provider. The store has only a digest of their cookies.
+
+
+class WebSession(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """A session. Its id is the digest of its cookie; times in ns."""
+
+    name: str
+    """The name under which changes are recorded."""
+    groups: tuple[str, ...]
+    since: int
+    expires: int
+    issuer: str = ""
+    subject: str = ""
+    """Who it is, and `provider_session` which of their sign-ins, in the words of the provider."""
+    provider_session: str = ""
+    id_token: str = ""
+    """The provider's statement about the person. It wants this back when the person signs out."""
+    used: int = 0
+    """When it was last used, within some minutes."""
+    used_from: str = ""
+
+
+# ---- Signed links. Anyone who has a link can run one job with it, without a token, until it expires or is revoked.
+
+SIGNATURE: Final = 20
+"""The length of a signature in bytes: 160 bits of HMAC-SHA256."""
+
+
+class LinkSecret(msgspec.Struct, frozen=True, gc=False):
+    """The secret that signs all links of a cluster, created with the first link. `key` is 32 random bytes in hex,
+    `since` in ns."""
+
+    key: str
+    since: int
+
+
+class Link(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """A link's record. Its key in the store contains the job and the link's id. Times in ns. `type`, `description` and
+    `env` are passed to its runs."""
+
+    since: int
+    expires: int
+    once: bool = False
+    by: str = ""
+    type: str = ""
+    description: str = ""
+    env: dict[str, str] = {}
+    used: int = 0
+    """When it was last used; 0: never."""
+    uses: int = 0
+
+    def fault(self, now: int) -> str | None:
+        """Return why the link can no longer be used; None if it can."""
+        if now >= self.expires:
+            return "the link has expired"
+        return "the link can only be used once, and has been used" if self.once and self.uses else None
+
+
+def signature(secret: LinkSecret, job: str, id: str, link: Link) -> str:
+    """Return the link's signature as text for a URL. It covers the job, the id, the times of validity and `once`."""
+    signed = msgspec.json.encode(["dkron link", job, id, link.since, link.expires, link.once])
+    digest = hmac.digest(bytes.fromhex(secret.key), signed, "sha256")
+    return base64.urlsafe_b64encode(digest[:SIGNATURE]).rstrip(b"=").decode()
+
+
+def is_signed(secret: LinkSecret, job: str, id: str, link: Link, signed: str) -> bool:
+    """Whether the text is the link's signature. The comparison takes constant time."""
+    return hmac.compare_digest(signature(secret, job, id, link).encode(), signed.encode("utf-8", "surrogateescape"))
+
+
+# ---- Secrets of jobs: their records, and which jobs use them.
+
+
+class SecretRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """A secret in the store. Only `sealed` contains its value. `since` in ns."""
+
+    sealed: str
+    description: str = ""
+    since: int = 0
+    by: str = ""
+
+
+def used_by(job: Job) -> list[tuple[str, str]]:
+    """Return the secrets that a job needs, as (field, name)."""
+    config = job.executor_config
+    texts = [
+        (f"executor_config.{o}", config[o]) for o in OPTIONS.get(job.executor, config) if "{{" in config.get(o, "")
+    ]
+    for index, entry in enumerate(job.schedules):
+        texts += [(f"schedules.{index}.env.{variable}", value) for variable, value in entry.env.items()]
+    for index, parameter in enumerate(job.parameters):
+        texts.append((f"parameters.{index}.default", parameter.default or ""))
+    return [(field, name) for field, text in texts for name in secrets_in(text)]
+
+
+def unusable(env: Mapping[str, str], usable: Container[str]) -> list[tuple[str, str]]:
+    """Return the problems in the environment of a trigger that names other secrets than the `usable` ones, as (field,
+    message)."""
+    named = ((variable, name) for variable, value in env.items() for name in secrets_in(value))
+    return [(f"env.{variable}", no_secret(name)) for variable, name in named if name not in usable]
+
+
+def no_secret(name: str) -> str:
+    """Return the message about a secret that does not exist, or that the caller may not use."""
+    return f"there is no secret {name[:80]!r}: dkron secret set {name[:80]} creates it"

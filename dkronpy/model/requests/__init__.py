@@ -1,1 +1,0 @@
-"""The bodies of requests that are not stored as they are."""

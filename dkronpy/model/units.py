@@ -1,0 +1,187 @@
+"""Durations and sizes as text."""
+
+from __future__ import annotations
+
+import functools
+import re
+from typing import Final
+
+# ---- Durations as text: Go's format (``1h30m``, ``250ms``) with ``d`` for days of 24 hours, and what people write.
+
+SECOND: Final = 1_000_000_000
+"""Nanoseconds in a second."""
+_DURATION_UNITS: Final = {
+    "ns": 1,
+    "us": 1_000,
+    "µs": 1_000,  # micro sign
+    "μs": 1_000,  # Greek mu; Go reads both
+    "ms": 1_000_000,
+    "s": 1_000_000_000,
+    "m": 60_000_000_000,
+    "h": 3_600_000_000_000,
+    "d": 86_400_000_000_000,
+    "w": 604_800_000_000_000,
+}
+_NAMES: Final = {
+    name: _DURATION_UNITS[unit]
+    for unit, names in {
+        "ns": "ns nsec nanosecond nanoseconds",
+        "us": "us µs μs usec microsecond microseconds",
+        "ms": "ms msec msecs millisecond milliseconds",
+        "s": "s sec secs second seconds",
+        "m": "min mins minute minutes",
+        "h": "h hr hrs hour hours",
+        "d": "d day days",
+        "w": "w wk wks week weeks",
+    }.items()
+    for name in names.split()
+}
+"""The names of units in lower case. An upper-case M is rejected: it could mean minutes or months."""
+_STEPS: Final = (("d", 86400), ("h", 3600), ("m", 60), ("s", 1))
+_PART: Final = re.compile(r"([0-9]*)(?:([.,])([0-9]*))?\s*([a-zA-Zµμ]+)(?:[\s,]+(?:and\s+)?(?=[0-9.]))?")
+_BARE: Final = re.compile(r"[0-9]+(?:\.[0-9]*)?|\.[0-9]+")
+_CLOCK: Final = re.compile(r"([0-9]{1,4}):([0-5][0-9])(?::([0-5][0-9]))?")
+_ISO: Final = re.compile(
+    r"P(?=.*[0-9])(?:[0-9.]+W)?(?:[0-9.]+D)?(?:T(?:[0-9.]+H)?(?:[0-9.]+M)?(?:[0-9.]+S)?)?", re.IGNORECASE
+)
+_LONGEST_TEXT: Final = 64
+_LONGEST: Final = 2**63 - 1
+_ALLOWED: Final = "write it as 90s, 5m, 1h30m or 2d (units: ns, us, ms, s, m, h, d, w)"
+
+
+@functools.lru_cache(4096)
+def parse_duration(text: str) -> int:
+    """Read a duration: `1h30m`, `1.5h`, `5min`, `1 hour 30 minutes`, `2 weeks`, `PT5M`, `01:30:00`. The parts come in
+    any order. A bare number is in seconds.
+
+    Returns nanoseconds, 0 … 2^63 - 1; smaller fractions are cut off. Raises ValueError that says what is allowed."""
+    written = text.strip() if len(text) <= _LONGEST_TEXT else ""
+    shown = repr(text if written else text[:_LONGEST_TEXT] + "…" * (len(text) > _LONGEST_TEXT))
+    if text.startswith("-"):
+        raise ValueError(f"{shown} is negative: a duration is 0 or more")
+    if _BARE.fullmatch(written):
+        written += "s"
+    elif clock := _CLOCK.fullmatch(written):
+        first, second, third = clock.groups()
+        if third is None:
+            raise ValueError(f"{shown} is ambiguous: write {first}h{second}m or {first}m{second}s")
+        written = f"{first}h{second}m{third}s"
+    elif _ISO.fullmatch(written):
+        written = written[1:].lower().replace("t", "")
+    total = position = 0
+    while position < len(written):
+        part = _PART.match(written, position)
+        if part is None or not (part[1] or part[3]) or (part[2] == "," and len(part[3]) == 3):
+            break
+        unit, fraction = _DURATION_UNITS.get(part[4]) or _NAMES.get(part[4].lower()), part[3] or ""
+        if unit is None or part[4] == "M":
+            raise ValueError(_unknown_unit(shown, part[4]))
+        total += int(part[1] or 0) * unit + int(fraction or 0) * unit // 10 ** len(fraction)
+        position = part.end()
+    if not written or position < len(written):
+        raise ValueError(f"{shown} is not a duration: {_ALLOWED}")
+    if total > _LONGEST:
+        raise ValueError(f"{shown} is too long: a duration is at most {format_duration(_LONGEST)}")
+    return total
+
+
+def parse_with_unit(text: str) -> int:
+    """Read a duration like `parse_duration`, but reject numbers without a unit, except 0. Use it for values that
+    people also give in minutes or days."""
+    bare = text.strip()
+    if _BARE.fullmatch(bare) and bare.strip("0."):
+        raise ValueError(f"{bare[:20]!r} has no unit: write {bare[:20]}s, {bare[:20]}m, {bare[:20]}h or {bare[:20]}d")
+    if _CLOCK.fullmatch(bare):
+        raise ValueError(f"{bare!r} is a time of day: write a duration with units, such as 1h30m")
+    return parse_duration(text)
+
+
+def _unknown_unit(shown: str, unit: str) -> str:
+    if unit == "M":
+        return f"{shown} could mean minutes or months: write m for minutes, or days as in 30d"
+    if unit.lower() in ("mo", "month", "months", "y", "yr", "year", "years"):
+        return f"{shown} has no fixed length: write days, as in 30d or 365d"
+    return f"{shown} is not a duration: {_ALLOWED}"
+
+
+def whole_seconds(ns: int) -> str:
+    """Write a measured duration in whole seconds. A negative one, as after a clock was set back, counts as 0."""
+    return format_duration(max(ns, 0) // SECOND * SECOND)
+
+
+def format_duration(ns: int) -> str:
+    """Write a duration so that `parse_duration` reads the same number back.
+
+    Days, hours and minutes are whole numbers; the rest is one decimal number in its largest fitting unit: ``1d2h``,
+    ``1m1.5s``. Raises ValueError if ``ns`` is negative."""
+    if ns < 0:
+        raise ValueError(f"{ns} ns is negative: a duration is 0 or more")
+    text, rest = "", ns
+    for unit in ("d", "h", "m"):
+        number, rest = divmod(rest, _DURATION_UNITS[unit])
+        text += f"{number}{unit}" if number else ""
+    if rest or not text:
+        unit = next((unit for unit in ("s", "ms", "us") if rest >= _DURATION_UNITS[unit]), "ns" if rest else "s")
+        whole, fraction = divmod(rest, _DURATION_UNITS[unit])
+        digits = f"{fraction:0{len(str(_DURATION_UNITS[unit])) - 1}d}".rstrip("0") if fraction else ""
+        text += f"{whole}.{digits}{unit}" if digits else f"{whole}{unit}"
+    return text
+
+
+def show_span(seconds: float) -> str:
+    """Format a duration with about two significant figures: `120ms`, `3.2s`, `2h 5m`, `12d`."""
+    if seconds < 0.9995:
+        return f"{seconds * 1000:.0f}ms" if seconds >= 0.0005 else "<1ms"
+    if seconds < 10:
+        return f"{seconds:.1f}s".replace(".0s", "s")
+    rest = round(seconds)
+    shown: list[str] = []
+    for unit, size in _STEPS:
+        number, rest = divmod(rest, size)
+        if number or shown:
+            shown.append(f"{number}{unit}" if number else "")
+        if len(shown) == 2 or number >= 10:
+            break
+    return " ".join(filter(None, shown))
+
+
+# ---- Sizes as text, such as 512MB.
+
+_SIZE: Final = re.compile(
+    r"\s*([0-9]{1,19}|[0-9]{1,15}(?:\.|,(?![0-9]{3}(?![0-9])))[0-9]{1,9})\s*([KMGT]?)(?:(?<=[KMGT])I?B?|B|BYTES?)?\s*",
+    re.IGNORECASE | re.ASCII,
+)
+_SIZE_UNITS: Final = {"B": 1, "KB": 1 << 10, "MB": 1 << 20, "GB": 1 << 30, "TB": 1 << 40}
+
+_LARGEST: Final = 1 << 60
+"""No file or memory reaches this size. It can still be stored in 64 bits."""
+
+
+def parse_size(text: str) -> int:
+    """Return the size in bytes, as `parse_bytes` does, but reject a small number without a unit: `512` probably means
+    megabytes.
+
+    Raises ValueError that says how to write a size."""
+    size = parse_bytes(text)
+    number = text.strip()
+    if number.isdigit() and 0 < size < _SIZE_UNITS["MB"]:
+        raise ValueError(f"{number!r} has no unit: write {number}MB, or {number}B for bytes")
+    return size
+
+
+def parse_bytes(text: str) -> int:
+    """Return the size in bytes. `512M`, `512MB` and `512MiB` are the same. A number without a unit is in bytes.
+
+    Raises ValueError that says how to write a size."""
+    match = _SIZE.fullmatch(text)
+    if match is None:
+        raise ValueError(f"{text[:80]!r} is not a size: write a number with one of B, KB, MB, GB, TB, such as 512MB")
+    factor = _SIZE_UNITS[match[2].upper() + "B"]
+    size = int(match[1]) * factor if match[1].isdigit() else int(float(match[1].replace(",", ".")) * factor)
+    return min(size, _LARGEST)
+
+
+def format_size(size: int) -> str:
+    """Write a size in the largest unit that divides it."""
+    unit = next((name for name, factor in reversed(_SIZE_UNITS.items()) if size and size % factor == 0), "B")
+    return f"{size // _SIZE_UNITS[unit]}{unit}"
