@@ -17,7 +17,7 @@ from dkronpy.agent.startup import StartError
 from dkronpy.api.activity import act_shape
 from dkronpy.config.values import SYSLOG
 from dkronpy.logs import FirstFailure
-from dkronpy.model.activity import Act
+from dkronpy.model.activity import AuditEntry
 from dkronpy.model.units import SECOND
 from dkronpy.reports.processors.syslog import connected, local_header, send
 
@@ -33,7 +33,7 @@ _AT_ONCE: Final = 500
 _NOTICE, _WARNING = 10 << 3 | 5, 10 << 3 | 4
 """The facility authpriv, for acts that were allowed and for refusals."""
 
-_Entry = tuple[str, Act]
+_Entry = tuple[str, AuditEntry]
 
 
 class ActivityLog:
@@ -60,7 +60,7 @@ class ActivityLog:
     def _is_file(self) -> bool:
         return self._target != SYSLOG and "://" not in self._target
 
-    def add(self, id: str, act: Act) -> None:
+    def add(self, id: str, act: AuditEntry) -> None:
         """Write an act soon."""
         if len(self._waiting) >= KEPT:
             self._waiting.popleft()
@@ -110,7 +110,7 @@ class ActivityLog:
                 log.error("%d acts are not in %s: it could not be written for too long", self._lost, self._target)
                 self._lost = 0
 
-    def _line(self, id: str, act: Act) -> bytes:
+    def _line(self, id: str, act: AuditEntry) -> bytes:
         return msgspec.json.encode({**msgspec.to_builtins(act_shape(id, act)), "node": self._node})
 
     async def _send(self, part: list[_Entry]) -> None:

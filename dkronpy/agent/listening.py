@@ -12,7 +12,7 @@ from aiohttp import web
 from aiohttp.http_exceptions import HttpProcessingError
 
 from dkronpy.agent.startup import StartError, family
-from dkronpy.api.auth import Files
+from dkronpy.api.auth import HttpsFiles
 from dkronpy.api.auth import Tls as ApiTls
 from dkronpy.config import Settings
 from dkronpy.metrics.gauges import CertificateGauge
@@ -83,7 +83,7 @@ class Certificates:
                     optional=settings.rpc_tls_optional,
                 )
             if settings.server and settings.http_cert_file and settings.http_key_file:
-                files = Files(settings.http_cert_file, settings.http_key_file, settings.http_client_ca_file)
+                files = HttpsFiles(settings.http_cert_file, settings.http_key_file, settings.http_client_ca_file)
                 self.api = ApiTls(files)
         except BadCertificate as error:
             raise StartError(str(error)) from error

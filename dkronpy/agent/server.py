@@ -21,7 +21,7 @@ from dkronpy.api.channels import channel_faults
 from dkronpy.api.context import Cluster, Services
 from dkronpy.api.job_json import JobJson
 from dkronpy.catalog.accounts import Roles, Sessions, Tokens
-from dkronpy.catalog.acts import Acts, ArchivedStore, unarchived
+from dkronpy.catalog.audit import ArchivedStore, Auditor, unarchived
 from dkronpy.catalog.calendars import Calendars
 from dkronpy.catalog.channels import Channels
 from dkronpy.catalog.concurrency_groups import ConcurrencyGroups
@@ -30,7 +30,7 @@ from dkronpy.catalog.external_runs import Pings, Records
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import Keys
 from dkronpy.catalog.links import Links
-from dkronpy.catalog.mirror import Held, Mirror
+from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.output_feed import OutputFeed
 from dkronpy.catalog.requests import Backfills, Requests
 from dkronpy.catalog.secrets import Sealing, Secrets
@@ -45,7 +45,7 @@ from dkronpy.history.contract import HistoryError
 from dkronpy.leader.commit import Resources
 from dkronpy.leader.notifier import FailureLog
 from dkronpy.leader.term import LeaderTerm
-from dkronpy.leader.upkeep import ActKeeper, index_outputs, output_limit, prune
+from dkronpy.leader.upkeep import AuditKeeper, index_outputs, output_limit, prune
 from dkronpy.metrics import Metrics
 from dkronpy.metrics.gauges import ClusterGauges, JobDirectoryGauges
 from dkronpy.model.member import Member, MemberStatus, Peer
@@ -117,7 +117,7 @@ class Server:
         )
         self._groups = ConcurrencyGroups(*catalog)
         self._controls = Controls(*catalog)
-        self._acts = Acts(self._store, self.mirror, self._keys, self._cluster_time, archive)
+        self._acts = Auditor(self._store, self.mirror, self._keys, self._cluster_time, archive)
         self._links = Links(store, self.mirror, self._keys, self._requests, self._cluster_time)
         self._sessions = Sessions(*catalog)
         self._roles = Roles(*catalog)
@@ -211,7 +211,7 @@ class Server:
     def _unable(self) -> str | None:
         return self.mirror.fault or self._clocks.fault(time.monotonic())
 
-    def _begin(self, epoch: Held[Epoch]) -> LeaderTerm:
+    def _begin(self, epoch: Versioned[Epoch]) -> LeaderTerm:
         assert self._dialer is not None, "the server is open"
         resources = Resources(
             store=self._store,
@@ -409,6 +409,6 @@ class Server:
         await index_outputs(self._history, self.leading)
 
     async def _keep_acts(self) -> None:
-        """Move the record of acts to the history while this server leads, until cancelled."""
-        keeper = ActKeeper(self._store, self.mirror, self._history.acts, self._settings().retention_activity)
+        """Move the audit log to the history while this server leads, until cancelled."""
+        keeper = AuditKeeper(self._store, self.mirror, self._history.acts, self._settings().retention_activity)
         await keeper.run(self.leading)

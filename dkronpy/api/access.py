@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary
 from aiohttp import web
 
 from dkronpy.api.answers import Problem, no_job
-from dkronpy.catalog.mirror import Change, Held, Mirror
+from dkronpy.catalog.mirror import Change, Mirror, Versioned
 from dkronpy.model.access import EVERYTHING, Access, Need, Refusal, env_refusals, refusals
 from dkronpy.model.fields import SpecError
 from dkronpy.model.job import Edit, Job
@@ -20,7 +20,7 @@ from dkronpy.web.routes import is_dashboard
 # ---- What a request may do: the caller's roles, and what each route needs.
 #
 # Every handler states its need with `@needs`, and `x-needs` in openapi.yaml repeats it. A handler whose path names no
-# job leaves out what the caller may not see: it reads `Context.sight(request)`.
+# job leaves out what the caller may not see: it reads `Context.visibility(request)`.
 
 _Handler = TypeVar("_Handler", bound=Callable[..., Awaitable[web.StreamResponse]])
 _NEEDS: Final = dict[object, Need]()
@@ -130,20 +130,20 @@ def forbidden(need: Need, job: str = "") -> Problem:
 _NONE: Final = frozenset[str]()
 
 
-class Sight:
+class Visibility:
     """The jobs that a caller may see."""
 
     def __init__(self, mirror: Mirror, access: Access) -> None:
         self._mirror = mirror
-        self.access = Access(access.roles)  # a copy, because the sight is kept only as long as the original
+        self.access = Access(access.roles)  # a copy, because the visibility is kept only as long as the original
         self.unlimited = access.allows(Need.VIEW_ALL)
         """Whether the caller sees everything, so that nothing has to be left out."""
         self.all_output = access.allows_all(Need.OUTPUT)
         """Whether the caller may see the output of every run."""
-        self._jobs: dict[str, Held[Job]] | None = None
+        self._jobs: dict[str, Versioned[Job]] | None = None
 
     @property
-    def jobs(self) -> Mapping[str, Held[Job]]:
+    def jobs(self) -> Mapping[str, Versioned[Job]]:
         """The existing jobs that the caller may see."""
         if self.unlimited:
             return self._mirror.jobs
@@ -212,25 +212,25 @@ class Sight:
                 self._jobs.pop(name, None)
 
 
-class Sights:
+class Visibilities:
     """Keeps what each caller may see, and follows the changes of jobs."""
 
     def __init__(self, mirror: Mirror) -> None:
         self._mirror = mirror
-        self._known: WeakKeyDictionary[Access, Sight] = WeakKeyDictionary()
+        self._known: WeakKeyDictionary[Access, Visibility] = WeakKeyDictionary()
         mirror.subscribe(self._changed)
 
-    def of(self, request: web.Request) -> Sight:
+    def of(self, request: web.Request) -> Visibility:
         access = caller(request).access
         found = self._known.get(access)
         if found is None:
-            found = self._known[access] = Sight(self._mirror, access)
+            found = self._known[access] = Visibility(self._mirror, access)
         return found
 
     def _changed(self, changes: Sequence[Change]) -> None:
         if names := {change.name for change in changes if change.kind == "jobs"}:
-            for sight in self._known.values():
-                sight.update(names)
+            for visibility in self._known.values():
+                visibility.update(names)
 
 
 # ---- Keeps what is expensive to compute for each group of callers who see the same jobs.
@@ -246,23 +246,23 @@ class Closable(Protocol):
 _Kept = TypeVar("_Kept", bound=Closable)
 
 
-class PerSight(Generic[_Kept]):
-    """Makes an object for each sight, and closes it once it is idle. All who see everything share one, which is made at
-    once and stays."""
+class PerVisibility(Generic[_Kept]):
+    """Makes an object for each visibility, and closes it once it is idle. All who see everything share one, which is
+    made at once and stays."""
 
-    def __init__(self, make: Callable[[Sight | None], _Kept]) -> None:
+    def __init__(self, make: Callable[[Visibility | None], _Kept]) -> None:
         """`make` takes None for those who see everything."""
         self._make = make
         self._shared = make(None)
-        self._kept: dict[Sight, tuple[float, _Kept]] = {}
+        self._kept: dict[Visibility, tuple[float, _Kept]] = {}
         """Each with the time of its last use, which is also their order."""
 
-    def of(self, sight: Sight) -> _Kept:
-        if sight.unlimited:
+    def of(self, visibility: Visibility) -> _Kept:
+        if visibility.unlimited:
             return self._shared
         now = time.monotonic()
-        _, found = self._kept.pop(sight, None) or (now, self._make(sight))
-        self._kept[sight] = now, found
+        _, found = self._kept.pop(visibility, None) or (now, self._make(visibility))
+        self._kept[visibility] = now, found
         while self._kept[oldest := next(iter(self._kept))][0] < now - IDLE:
             self._kept.pop(oldest)[1].close()
         return found

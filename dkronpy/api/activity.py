@@ -10,14 +10,14 @@ from typing import Any, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.access import Sight, needs
+from dkronpy.api.access import Visibility, needs
 from dkronpy.api.answers import answer, invalid, no_job
 from dkronpy.api.context import Context
 from dkronpy.api.requests import integer, switch, time
 from dkronpy.catalog.job_names import job_name
-from dkronpy.history.contract import ActQuery, Found
+from dkronpy.history.contract import AuditQuery, Found
 from dkronpy.model.access import Need
-from dkronpy.model.activity import OF_JOBS, Act, Action, Kind
+from dkronpy.model.activity import OF_JOBS, Action, AuditEntry, ObjectKind
 from dkronpy.model.job import Edit
 from dkronpy.model.times import rfc3339
 
@@ -30,7 +30,7 @@ _PARTS: Final = 10
 _CURSOR: Final = re.compile(r"\d{20}-[0-9a-f]{6}", re.ASCII)
 
 
-class ActShape(msgspec.Struct, frozen=True, gc=False):
+class AuditEntryShape(msgspec.Struct, frozen=True, gc=False):
     """One act. `run_id` names the run that was started or ended, and `execution` the execution that was ended."""
 
     id: str
@@ -59,11 +59,11 @@ class ActivityRoutes:
     @needs(Need.VIEW)
     async def all(self, request: web.Request) -> web.Response:
         limit = integer(request, "limit", DEFAULT_LIMIT, least=1, most=MAX_LIMIT)
-        acts, cursor = await self._page(self._query(request), self._context.sight(request), limit)
+        acts, cursor = await self._page(self._query(request), self._context.visibility(request), limit)
         shapes = [act_shape(id, act) for id, act in acts]
         return answer(request, shapes, headers={"X-Next-Cursor": cursor} if cursor else None)
 
-    def _query(self, request: web.Request) -> ActQuery:
+    def _query(self, request: web.Request) -> AuditQuery:
         """Raises Problem 400."""
         since, until = time(request, "since", None), time(request, "until", None)
         cursor = request.query.get("cursor", "")
@@ -71,10 +71,10 @@ class ActivityRoutes:
             raise invalid(("cursor", "must be the X-Next-Cursor of an answer, unchanged"))
         ends = [end for end in (cursor, "" if until is None else _first_id(until + 1)) if end]
         name = request.query.get("name", "")
-        return ActQuery(
+        return AuditQuery(
             by=request.query.get("by", ""),
             action=_choice(request, "action", Action),
-            kind=_choice(request, "kind", Kind),
+            kind=_choice(request, "kind", ObjectKind),
             names=frozenset({name, job_name(self._mirror, name)} if name else ()),
             origin=request.query.get("from", ""),
             allowed=switch(request, "allowed"),
@@ -82,13 +82,13 @@ class ActivityRoutes:
             before=min(ends, default=""),
         )
 
-    async def _page(self, query: ActQuery, sight: Sight, limit: int) -> tuple[list[Found], str]:
+    async def _page(self, query: AuditQuery, visibility: Visibility, limit: int) -> tuple[list[Found], str]:
         """Return the newest acts that the caller may see, at most `limit`, and a cursor if there may be more."""
-        size = limit + 1 if sight.unlimited else max(limit + 1, MAX_LIMIT)
+        size = limit + 1 if visibility.unlimited else max(limit + 1, MAX_LIMIT)
         found: list[Found] = []
         for _ in range(_PARTS):
             part = await self._newest(query, size)
-            found += [(id, act) for id, act in part if sees_act(sight, act)]
+            found += [(id, act) for id, act in part if sees_act(visibility, act)]
             if len(found) > limit:
                 return found[:limit], found[limit - 1][0]
             if len(part) < size:
@@ -96,7 +96,7 @@ class ActivityRoutes:
             query = msgspec.structs.replace(query, before=part[-1][0])
         return found, query.before
 
-    async def _newest(self, query: ActQuery, limit: int) -> list[Found]:
+    async def _newest(self, query: AuditQuery, limit: int) -> list[Found]:
         # The store is read first, so that an act which moves to the history meanwhile is found in one of them.
         found = {id: held.value for id, held in self._mirror.activity.items() if query.matches(id, held.value)}
         if (archive := self._history.acts) is not None:
@@ -104,9 +104,9 @@ class ActivityRoutes:
         return [(id, found[id]) for id in sorted(found, reverse=True)[:limit]]
 
 
-def sees_act(sight: Sight, act: Act) -> bool:
+def sees_act(visibility: Visibility, act: AuditEntry) -> bool:
     """Whether a caller may know about an act: those on shared things are for callers who see all jobs."""
-    return sight.unlimited or (act.kind in OF_JOBS and act.name != "" and sight.sees(act.name))
+    return visibility.unlimited or (act.kind in OF_JOBS and act.name != "" and visibility.sees(act.name))
 
 
 def _first_id(at: int) -> str:
@@ -114,8 +114,8 @@ def _first_id(at: int) -> str:
     return f"{min(max(at, 0), 10**20 - 1):020d}"
 
 
-def act_shape(id: str, act: Act) -> ActShape:
-    return ActShape(
+def act_shape(id: str, act: AuditEntry) -> AuditEntryShape:
+    return AuditEntryShape(
         id=id,
         at=rfc3339(act.at),
         by=act.by,
@@ -169,7 +169,7 @@ class ChangeRoutes:
     async def get(self, request: web.Request) -> web.Response:
         """Return the changes, newest first. Those of a deleted job remain available until the leader deletes them."""
         name = request.match_info["job"]
-        edits = self._context.sight(request).edits(await self._context.services.jobs.edits(name))
+        edits = self._context.visibility(request).edits(await self._context.services.jobs.edits(name))
         if not edits:
             raise no_job(name)
         return answer(request, changes(edits))

@@ -14,11 +14,11 @@ from dkronpy.catalog.external_runs import PingNotFound
 from dkronpy.catalog.writing import (
     EditConflict,
     HasDependents,
+    IsExternal,
     JobError,
     JobNotFound,
     NameTaken,
     Owned,
-    RunsElsewhere,
     RunsHere,
 )
 from dkronpy.history.contract import HistoryError, HistoryFull, HistoryRejected
@@ -125,7 +125,7 @@ def problem(error: Exception) -> Problem:
             return Problem(400, str(error), error.errors)
         case JobNotFound() | PingNotFound():
             return Problem(404, str(error))
-        case HasDependents() | NameTaken() | Owned() | RunsHere() | RunsElsewhere():
+        case HasDependents() | NameTaken() | Owned() | RunsHere() | IsExternal():
             return Problem(409, str(error), [(error.field, str(error))])
         case EditConflict():
             return Problem(412, str(error))

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from aiohttp import web
 
-from dkronpy.api.access import CALLER, EVERYBODY, PerSight, Sights, caller, check_access, required
+from dkronpy.api.access import CALLER, EVERYBODY, PerVisibility, Visibilities, caller, check_access, required
 from dkronpy.api.accounts import RoleRoutes, SessionRoutes, TokenRoutes
 from dkronpy.api.activity import ActivityRoutes, ChangeRoutes
 from dkronpy.api.answers import EXPECTED, Problem, problem
@@ -66,9 +66,9 @@ def build(services: Services, job_json: JobJson) -> web.Application:
     gate, callers = Gate(services.settings), Callers(services)
     streams = Streams(lambda request: _still_admits(callers, services.mirror, request))
     executions = ExecutionReader(services.mirror, services.history, services.feed)
-    context = Context(services, job_json, executions, streams, Sights(services.mirror))
-    last_days = PerSight(
-        lambda sight: LastDay(services.mirror, services.history, executions.deleted_jobs, services.now, sight)
+    context = Context(services, job_json, executions, streams, Visibilities(services.mirror))
+    last_days = PerVisibility(
+        lambda visibility: LastDay(services.mirror, services.history, executions.deleted_jobs, services.now, visibility)
     )
     overview = OverviewRoutes(context, last_days)
     node = services.settings().node_name

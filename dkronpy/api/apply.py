@@ -11,7 +11,7 @@ from typing import Any, Final
 from aiohttp import web
 from msgspec.structs import replace
 
-from dkronpy.api.access import Sight, by, caller, forbidden, needs
+from dkronpy.api.access import Visibility, by, caller, forbidden, needs
 from dkronpy.api.answers import FieldError, encode, problem
 from dkronpy.api.context import Context
 from dkronpy.api.definitions import MAX_BODY, MAX_ERRORS, batches, checked_job, name_in, warnings_of
@@ -19,7 +19,7 @@ from dkronpy.api.job_json import unhurried
 from dkronpy.api.requests import decode, read_body
 from dkronpy.api.schedules import next_fires
 from dkronpy.api.shapes import JOB_FIELDS
-from dkronpy.catalog.mirror import Held
+from dkronpy.catalog.mirror import Versioned
 from dkronpy.catalog.writing import EditConflict, JobError, Owned
 from dkronpy.model.access import Access, Need, refusals
 from dkronpy.model.calendar import Calendar, CalendarRecord, CalendarRevision
@@ -48,7 +48,7 @@ class _Plan:
     """What happens to one job. `held` is the stored job."""
 
     job: Job
-    held: Held[Job] | None
+    held: Versioned[Job] | None
     warnings: list[FieldError]
     action: str
     """`created`, `changed` or `unchanged`. If it can't be written: `conflict`, `refused` or `failed`."""
@@ -79,7 +79,7 @@ class ApplyRoutes:
             raise forbidden(Need.EDIT)
         need = Need.VIEW if wanted.dry_run else Need.EDIT
         secrets = self._context.usable_secrets(request, need)
-        plans, parts = await self._planned(wanted, self._context.sight(request), secrets)
+        plans, parts = await self._planned(wanted, self._context.visibility(request), secrets)
         # Large calendars take a while to read.
         exclusions = await asyncio.to_thread(self._exclusions, wanted.calendars) if wanted.dry_run else None
         response = web.StreamResponse(headers={"Content-Type": "application/json; charset=utf-8"})
@@ -97,7 +97,7 @@ class ApplyRoutes:
         return response
 
     async def _planned(
-        self, wanted: ApplyRequest, sight: Sight, secrets: Set[str]
+        self, wanted: ApplyRequest, visibility: Visibility, secrets: Set[str]
     ) -> tuple[dict[str, _Plan], list[list[str]]]:
         """Return what to do with each job, and the names in the order of `batches`. Raises SpecError."""
         calendars = self._context.calendars.keys() | wanted.calendars.keys()
@@ -112,24 +112,24 @@ class ApplyRoutes:
                 errors.append((f"jobs.{index}.name", f"{name!r} is also the name of jobs.{places[name]}: keep one"))
                 continue
             places[name] = index
-            held = sight.jobs.get(name)
+            held = visibility.jobs.get(name)
             try:
                 job, warnings = _checked(data, held, now, calendars, channels, secrets)
-                plans[name] = self._plan(job, held, warnings, sight.access)
+                plans[name] = self._plan(job, held, warnings, visibility.access)
             except SpecError as error:
                 errors += [(f"jobs.{index}.{field}".rstrip("."), message) for field, message in error.errors]
             if len(errors) >= MAX_ERRORS:
                 raise SpecError([*errors[:MAX_ERRORS], ("", f"these are the first {MAX_ERRORS} problems")])
         jobs = {name: plan.job for name, plan in plans.items()}
         try:
-            parts = batches(jobs, self._mirror, lambda name: f"jobs.{places[name]}", places, sight.sees_parent)
+            parts = batches(jobs, self._mirror, lambda name: f"jobs.{places[name]}", places, visibility.sees_parent)
         except SpecError as error:
             raise SpecError(errors + error.errors) from None
         if errors:
             raise SpecError(errors)
         return plans, parts
 
-    def _plan(self, job: Job, held: Held[Job] | None, warnings: list[FieldError], access: Access) -> _Plan:
+    def _plan(self, job: Job, held: Versioned[Job] | None, warnings: list[FieldError], access: Access) -> _Plan:
         """Return what to do with a job. `held` is the stored job, if the caller may see it. A caller who may write no
         jobs at all learns what the change would do for somebody who may."""
         action, why = _action(job, held)
@@ -198,7 +198,7 @@ class ApplyRoutes:
 
 
 def _checked(
-    data: object, held: Held[Job] | None, now: int, calendars: Set[str], channels: Set[str], secrets: Set[str]
+    data: object, held: Versioned[Job] | None, now: int, calendars: Set[str], channels: Set[str], secrets: Set[str]
 ) -> tuple[Job, list[FieldError]]:
     """Return the job that a decoded object describes, and warnings. Raises SpecError with every problem, including
     unknown fields.
@@ -227,7 +227,7 @@ def _has_option(job: Job, path: str) -> bool:
     return table == "executor_config" and option in job.executor_config
 
 
-def _action(job: Job, held: Held[Job] | None) -> tuple[str, str]:
+def _action(job: Job, held: Versioned[Job] | None) -> tuple[str, str]:
     """Return what to do with a job, and why it can't be done."""
     if held is None:
         return "created", ""

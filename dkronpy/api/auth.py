@@ -196,7 +196,7 @@ class Credentials:
     expiries: tuple[Expiry, ...]
 
 
-class Files:
+class HttpsFiles:
     """PEM files: the server's certificate (with any intermediate ones), its key, and the callers' authorities."""
 
     def __init__(self, certificate: Path, key: Path, clients: Path | None = None) -> None:
@@ -224,7 +224,7 @@ class Tls(Renewed[Credentials]):
     """The API's TLS, from the newest valid files. If these have authorities for callers, every caller must present a
     certificate that one of them has signed. Otherwise callers on this machine may also use plain HTTP."""
 
-    def __init__(self, files: Files) -> None:
+    def __init__(self, files: HttpsFiles) -> None:
         """Raises BadCertificate."""
         super().__init__("API", files.read, files.check)
         self._wants_certificate = files.clients is not None
@@ -246,7 +246,7 @@ class Tls(Renewed[Credentials]):
         return Problem(426, "this server requires TLS: write https:// instead of http://", headers=upgrade).response()
 
 
-def _check(files: Files) -> Credentials:
+def _check(files: HttpsFiles) -> Credentials:
     own = files.certificate.certificates()[0]
     check_dates(f"{files.certificate}: the certificate", own)
     if not _is_for_servers(own):

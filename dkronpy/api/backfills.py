@@ -17,8 +17,8 @@ from dkronpy.api.context import Context
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import time_or_null
 from dkronpy.catalog.job_names import state_of
-from dkronpy.catalog.mirror import Held
-from dkronpy.catalog.writing import RunsElsewhere
+from dkronpy.catalog.mirror import Versioned
+from dkronpy.catalog.writing import IsExternal
 from dkronpy.history.contract import Query
 from dkronpy.model.access import Need
 from dkronpy.model.document import Document
@@ -112,7 +112,7 @@ class BackfillRoutes:
     @needs(Need.VIEW)
     async def all(self, request: web.Request) -> web.Response:
         """Return the newest backfill of each job that has had one, the latest first."""
-        held = ((name, self._newest(job.value)) for name, job in self._context.sight(request).jobs.items())
+        held = ((name, self._newest(job.value)) for name, job in self._context.visibility(request).jobs.items())
         found = [(name, backfill.value) for name, backfill in held if backfill is not None]
         found.sort(key=lambda item: -item[1].since)
         return answer(request, [self._shape(*item) for item in found])
@@ -130,7 +130,7 @@ class BackfillRoutes:
         now = self._services.now()
         spec, start, end = _parse({**await json_object(request), "timezone": job.value.timezone}, now)
         if job.value.external:
-            raise RunsElsewhere(name)
+            raise IsExternal(name)
         if job.value.dependency is not None:
             raise Problem(409, f"job {name!r} runs after other jobs and has no fires of its own: backfill its parents")
         before: tuple[tuple[int, int], ...] = ()
@@ -170,12 +170,12 @@ class BackfillRoutes:
         cancelled = await self._services.backfills.cancel(name, by=by(request))
         return answer(request, self._shape(name, cancelled or held.value))
 
-    def _newest(self, job: Job) -> Held[Backfill] | None:
+    def _newest(self, job: Job) -> Versioned[Backfill] | None:
         """Return the job's newest backfill, but not one of a deleted job with the same name."""
         found = self._mirror.backfills.get(job.name)
         return None if found is None or found.value.since < job.created else found
 
-    def _held(self, name: str) -> Held[Backfill]:
+    def _held(self, name: str) -> Versioned[Backfill]:
         found = self._newest(self._context.held(name).value)
         if found is None:
             raise Problem(404, f"job {name!r} has had no backfill")

@@ -17,11 +17,11 @@ from dkronpy.api.external_runs import is_ping
 from dkronpy.api.links import is_use
 from dkronpy.api.sign_in.people import Person, address_of, by_cookie, by_proxy, is_in
 from dkronpy.catalog.accounts import all_roles
-from dkronpy.catalog.acts import Acts
+from dkronpy.catalog.audit import Auditor
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.config import Scope
 from dkronpy.model.access import EVERYTHING, READING, Access, Need
-from dkronpy.model.activity import Action, Kind
+from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.credentials import digest_of
 from dkronpy.model.times import rfc3339
 
@@ -135,33 +135,33 @@ def _unusable(detail: str) -> Problem:
 
 _SAFE: Final = frozenset({"GET", "HEAD"})
 _KINDS: Final = {
-    "calendars": (Kind.CALENDAR, "calendar"),
-    "channels": (Kind.CHANNEL, "channel"),
-    "groups": (Kind.GROUP, "group"),
-    "keyring": (Kind.KEYRING, ""),
-    "leave": (Kind.NODE, ""),
-    "links": (Kind.LINK, "job"),
-    "nodes": (Kind.NODE, "node"),
-    "pause": (Kind.SCHEDULING, ""),
-    "ping": (Kind.PING, ""),
-    "roles": (Kind.ROLE, "role"),
-    "secrets": (Kind.SECRET, "secret"),
-    "sessions": (Kind.SESSION, ""),
-    "settings": (Kind.SETTINGS, ""),
-    "tokens": (Kind.TOKEN, "token"),
-    "unpause": (Kind.SCHEDULING, ""),
+    "calendars": (ObjectKind.CALENDAR, "calendar"),
+    "channels": (ObjectKind.CHANNEL, "channel"),
+    "groups": (ObjectKind.GROUP, "group"),
+    "keyring": (ObjectKind.KEYRING, ""),
+    "leave": (ObjectKind.NODE, ""),
+    "links": (ObjectKind.LINK, "job"),
+    "nodes": (ObjectKind.NODE, "node"),
+    "pause": (ObjectKind.SCHEDULING, ""),
+    "ping": (ObjectKind.PING, ""),
+    "roles": (ObjectKind.ROLE, "role"),
+    "secrets": (ObjectKind.SECRET, "secret"),
+    "sessions": (ObjectKind.SESSION, ""),
+    "settings": (ObjectKind.SETTINGS, ""),
+    "tokens": (ObjectKind.TOKEN, "token"),
+    "unpause": (ObjectKind.SCHEDULING, ""),
 }
 """By the part of the path that follows `/v1`: what the request is about, and the part that names it. All others are
 about jobs."""
 
 
-def note_refusal(acts: Acts, mirror: Mirror, request: web.Request, status: int) -> None:
+def note_refusal(acts: Auditor, mirror: Mirror, request: web.Request, status: int) -> None:
     """Record the request if `status` means that its sender lacked the right."""
     resource = request.match_info.route.resource
     if resource is None or not _is_refusal(mirror, request, status):
         return
     path = resource.canonical  # the path itself may contain a secret
-    kind, part = _KINDS.get("".join(path.split("/")[2:3]), (Kind.JOB, "job"))
+    kind, part = _KINDS.get("".join(path.split("/")[2:3]), (ObjectKind.JOB, "job"))
     who = request.get(CALLER, EVERYBODY)  # unset if the sender is unknown
     by = "" if who is EVERYBODY else who.name
     acts.note(by, Action.REFUSED, kind, request.match_info.get(part, ""), f"{request.method} {path}")

@@ -11,7 +11,7 @@ import msgspec
 from aiohttp import web
 
 from dkronpy.api import answers
-from dkronpy.api.access import Sight, by, needs
+from dkronpy.api.access import Visibility, by, needs
 from dkronpy.api.answers import answer
 from dkronpy.api.context import Context
 from dkronpy.api.requests import json_object, name_in_path, present
@@ -20,7 +20,7 @@ from dkronpy.catalog.channels import Channels
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.config import Settings
 from dkronpy.model.access import Need
-from dkronpy.model.activity import Action, Kind
+from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.channel import Channel, ChannelRecord, Rule, notifier_fault
 from dkronpy.model.channel_secrets import SECRETS
 from dkronpy.model.fields import SpecError
@@ -96,13 +96,13 @@ class ChannelRoutes:
 
     @needs(Need.SIGN_IN)
     async def all(self, request: web.Request) -> web.Response:
-        sight = self._context.sight(request)
+        visibility = self._context.visibility(request)
         found = sorted(self._mirror.channels.items())
-        return answer(request, [self._shape(name, held.value, sight) for name, held in found])
+        return answer(request, [self._shape(name, held.value, visibility) for name, held in found])
 
     @needs(Need.SIGN_IN)
     async def get(self, request: web.Request) -> web.Response:
-        return answer(request, self._shape(*self._held(request), self._context.sight(request)))
+        return answer(request, self._shape(*self._held(request), self._context.visibility(request)))
 
     @needs(Need.EDIT_ALL)
     async def put(self, request: web.Request) -> web.Response:
@@ -113,14 +113,14 @@ class ChannelRoutes:
         dry_run = present(request, "dry_run")
         data = await json_object(request)
         change = await self._channels.put(name, data, by=by(request), check=_check_body, dry_run=dry_run)
-        shown = {**self._shape(name, change.new, self._context.sight(request)), "changed_secrets": change.secrets}
+        shown = {**self._shape(name, change.new, self._context.visibility(request)), "changed_secrets": change.secrets}
         return answer(request, shown, status=201 if change.old is None and not dry_run else 200)
 
     @needs(Need.EDIT_ALL)
     async def delete(self, request: web.Request) -> web.Response:
         name, record = self._held(request)
         await self._channels.delete(name, by=by(request))
-        return answer(request, self._shape(name, record, self._context.sight(request)))
+        return answer(request, self._shape(name, record, self._context.visibility(request)))
 
     @needs(Need.EDIT_ALL)
     async def test(self, request: web.Request) -> web.Response:
@@ -128,7 +128,7 @@ class ChannelRoutes:
         reason if it can't be sent."""
         name, record = self._held(request)
         now = self._now()
-        self._acts.note(by(request), Action.TESTED, Kind.CHANNEL, name)
+        self._acts.note(by(request), Action.TESTED, ObjectKind.CHANNEL, name)
         try:
             async with asyncio.timeout(PATIENCE):
                 await self._messenger.send(f"test-{now}", _test_message(name, now, by(request)))
@@ -136,7 +136,7 @@ class ChannelRoutes:
             raise answers.Problem(502, str(error)) from None
         except TimeoutError:
             raise answers.Problem(502, f"{record.channel.target} did not accept it within {PATIENCE} s") from None
-        return answer(request, self._shape(name, record, self._context.sight(request)))
+        return answer(request, self._shape(name, record, self._context.visibility(request)))
 
     def _held(self, request: web.Request) -> tuple[str, ChannelRecord]:
         name = request.match_info["channel"]
@@ -145,11 +145,11 @@ class ChannelRoutes:
             raise answers.Problem(404, f"there is no channel {name[:80]!r}")
         return name, held.value
 
-    def _shape(self, name: str, record: ChannelRecord, sight: Sight) -> dict[str, Any]:
+    def _shape(self, name: str, record: ChannelRecord, visibility: Visibility) -> dict[str, Any]:
         """Return a channel as users write it, without its secrets, so that writing it back changes nothing."""
         channel = record.channel
-        if not sight.unlimited:
-            channel = msgspec.structs.replace(channel, rules=_rules_for(sight, channel.rules))
+        if not visibility.unlimited:
+            channel = msgspec.structs.replace(channel, rules=_rules_for(visibility, channel.rules))
         shown = channel.document()
         for secret in SECRETS:
             kind, _, field = secret.partition(".")
@@ -169,11 +169,11 @@ class ChannelRoutes:
         }
 
 
-def _rules_for(sight: Sight, rules: Sequence[Rule]) -> tuple[Rule, ...]:
-    """Return the rules that select a job in sight, without the names of other jobs."""
+def _rules_for(visibility: Visibility, rules: Sequence[Rule]) -> tuple[Rule, ...]:
+    """Return the rules that select a visible job, without the names of other jobs."""
     found: list[Rule] = []
     for rule in rules:
-        if jobs := [held.value for held in sight.jobs.values() if selects(rule, held.value)]:
+        if jobs := [held.value for held in visibility.jobs.values() if selects(rule, held.value)]:
             named = [name for name in rule.jobs if any(selects(Rule(jobs=(name,)), job) for job in jobs)]
             found.append(msgspec.structs.replace(rule, jobs=tuple(named)))
     return tuple(found)

@@ -17,7 +17,7 @@ from dkronpy.api.shapes import MemberShape, member_shape, time_or_null
 from dkronpy.config.values import parse_key
 from dkronpy.gossip.gossip import KeyReport
 from dkronpy.model.access import OF_ALL, OF_JOB, Need
-from dkronpy.model.activity import Action, Kind
+from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.environment import secrets_in
 from dkronpy.model.fields import SpecError, validated
 from dkronpy.model.member import Member, MemberStatus
@@ -113,7 +113,7 @@ class ClusterRoutes:
     async def whoami(self, request: web.Request) -> web.Response:
         """Return who sent the request, what their roles are, and what the dashboard has to know about the server.
         `allows` is about the job in `?job=NAME`, or without one, about all that there is."""
-        who, sight, job = caller(request), self._context.sight(request), request.query.get("job", "")
+        who, visibility, job = caller(request), self._context.visibility(request), request.query.get("job", "")
         return answer(
             request,
             {
@@ -121,7 +121,7 @@ class ClusterRoutes:
                 "write": who.access.allows(Need.EDIT),
                 "tokens": who is not EVERYBODY,
                 "roles": [role.document() for role in who.access.roles],
-                "allows": [need for need in (OF_JOB if job else OF_JOB + OF_ALL) if sight.allows(need, job)],
+                "allows": [need for need in (OF_JOB if job else OF_JOB + OF_ALL) if visibility.allows(need, job)],
                 "groups": who.groups,
                 "session": bool(who.session),
                 "version": __version__,
@@ -175,7 +175,7 @@ class ClusterRoutes:
     async def leave(self, request: web.Request) -> web.Response:
         """Leave the cluster, and return the remaining members."""
         name = self._services.settings().node_name
-        self._services.acts.note(by(request), Action.LEFT, Kind.NODE, name)
+        self._services.acts.note(by(request), Action.LEFT, ObjectKind.NODE, name)
         await self._cluster.leave()
         return answer(request, [self._shape(member) for member in self._cluster.members() if member.name != name])
 
@@ -267,7 +267,7 @@ class KeyringRoutes:
         return answer(request, _key_report(await change(key)))
 
     def _note(self, request: web.Request, action: Action) -> None:
-        self._acts.note(by(request), action, Kind.KEYRING)
+        self._acts.note(by(request), action, ObjectKind.KEYRING)
 
 
 def _key_report(report: KeyReport) -> dict[str, Any]:

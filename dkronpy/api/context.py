@@ -8,13 +8,13 @@ from typing import Protocol
 
 from aiohttp import web
 
-from dkronpy.api.access import Sight, Sights, caller
+from dkronpy.api.access import Visibilities, Visibility, caller
 from dkronpy.api.answers import no_job
 from dkronpy.api.execution_reader import ExecutionReader
 from dkronpy.api.job_json import JobJson
 from dkronpy.api.streams import Streams
 from dkronpy.catalog.accounts import Roles, Sessions, Tokens
-from dkronpy.catalog.acts import Acts
+from dkronpy.catalog.audit import Auditor
 from dkronpy.catalog.calendars import Calendars
 from dkronpy.catalog.channels import Channels
 from dkronpy.catalog.concurrency_groups import ConcurrencyGroups
@@ -22,7 +22,7 @@ from dkronpy.catalog.controls import Controls
 from dkronpy.catalog.external_runs import Pings, Records
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.links import Links
-from dkronpy.catalog.mirror import Held, Mirror
+from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.output_feed import OutputFeed
 from dkronpy.catalog.requests import Backfills, Requests
 from dkronpy.catalog.secrets import Secrets
@@ -106,7 +106,7 @@ class Services:
     messenger: Messenger
     groups: ConcurrencyGroups
     controls: Controls
-    acts: Acts
+    acts: Auditor
     sessions: Sessions
     roles: Roles
     tokens: Tokens
@@ -132,11 +132,11 @@ class Context:
     job_json: JobJson
     executions: ExecutionReader
     streams: Streams
-    sights: Sights
+    visibilities: Visibilities
 
-    def sight(self, request: web.Request) -> Sight:
+    def visibility(self, request: web.Request) -> Visibility:
         """Return what the request's caller may see."""
-        return self.sights.of(request)
+        return self.visibilities.of(request)
 
     def usable_secrets(self, request: web.Request, need: Need = Need.EDIT) -> frozenset[str]:
         """Return the names of the secrets that the caller may change, and use in jobs. With `Need.VIEW`, those that it
@@ -155,16 +155,16 @@ class Context:
         held = self.services.mirror.calendars
         return {name: found for name in sorted(held) if (found := held[name].value.calendar) is not None}
 
-    def jobs(self, request: web.Request) -> list[Held[Job]]:
+    def jobs(self, request: web.Request) -> list[Versioned[Job]]:
         """Return the jobs that the request's caller may see, sorted by name."""
-        found, sight = self.job_json.jobs(), self.sight(request)
-        return found if sight.unlimited else [held for held in found if held.value.name in sight.jobs]
+        found, visibility = self.job_json.jobs(), self.visibility(request)
+        return found if visibility.unlimited else [held for held in found if held.value.name in visibility.jobs]
 
-    def job_body(self, request: web.Request, held: Held[Job]) -> bytes:
+    def job_body(self, request: web.Request, held: Versioned[Job]) -> bytes:
         """Return the JSON of a job as the request's caller may see it."""
-        return self.job_json.body(held, self.sight(request).hidden_dependents(held.value.name))
+        return self.job_json.body(held, self.visibility(request).hidden_dependents(held.value.name))
 
-    def held(self, name: str) -> Held[Job]:
+    def held(self, name: str) -> Versioned[Job]:
         """Return the job of that name. Raises Problem 404."""
         held = self.services.mirror.jobs.get(name)
         if held is None:

@@ -11,7 +11,7 @@ from urllib.parse import unquote
 
 from aiohttp import web
 
-from dkronpy.api.access import Sight, needs
+from dkronpy.api.access import Visibility, needs
 from dkronpy.api.activity import act_shape, sees_act
 from dkronpy.api.answers import encode, invalid
 from dkronpy.api.context import Context
@@ -64,24 +64,28 @@ class EventJson:
         self._mirror = mirror
         self._job_json = job_json
 
-    def version(self, change: Change, sight: Sight) -> Version | None:
+    def version(self, change: Change, visibility: Visibility) -> Version | None:
         """Return what somebody may know of a change; None if nothing."""
         name, old, new = change.name, change.old, change.new
         match change.kind:
             case "jobs":
-                old, new = (job if job is not None and sight.sees_version(job) else None for job in (old, new))
+                old, new = (job if job is not None and visibility.sees_version(job) else None for job in (old, new))
                 seen = old is not None or new is not None
-                return Version(_change(old, new), sight.hidden_dependents(name)) if seen else None
+                return Version(_change(old, new), visibility.hidden_dependents(name)) if seen else None
             case "states":
-                return Version("changed", sight.hidden_dependents(name)) if sight.sees(name) else None
+                return Version("changed", visibility.hidden_dependents(name)) if visibility.sees(name) else None
             case "runs":
-                return Version(_change(old, new), output=sight.allows(Need.OUTPUT, name)) if sight.sees(name) else None
+                return (
+                    Version(_change(old, new), output=visibility.allows(Need.OUTPUT, name))
+                    if visibility.sees(name)
+                    else None
+                )
             case "triggers" | "backfills":
-                seen = sight.sees(name)
+                seen = visibility.sees(name)
             case "notifications":
-                seen = seen_part(new or old, sight) is not None
+                seen = seen_part(new or old, visibility) is not None
             case "activity":
-                seen = sees_act(sight, new or old)
+                seen = sees_act(visibility, new or old)
             case _:
                 seen = True
         return Version(_change(old, new)) if seen else None
@@ -145,11 +149,11 @@ _OVERVIEW_EVERY: Final = 1.0
 @dataclass(frozen=True)
 class Choice:
     """The events that a client has chosen: those with these names. If `jobs` is not empty, events about other jobs are
-    left out. `sight` is what the client may see."""
+    left out. `visibility` is what the client may see."""
 
     names: frozenset[str]
     jobs: frozenset[str]
-    sight: Sight
+    visibility: Visibility
 
     def takes(self, event: str, job: str) -> bool:
         return event in self.names and (not self.jobs or not job or job in self.jobs)
@@ -162,7 +166,7 @@ class Events:
     Past events are not sent again. An event's id is the store's revision. The first event of every connection is
     `ready`: a client that was disconnected must then read the current state."""
 
-    def __init__(self, context: Context, overview: Callable[[Sight], Awaitable[dict[str, Any]]]) -> None:
+    def __init__(self, context: Context, overview: Callable[[Visibility], Awaitable[dict[str, Any]]]) -> None:
         self._context = context
         self._mirror = context.services.mirror
         self._json = EventJson(self._mirror, context.job_json)
@@ -189,7 +193,7 @@ class Events:
         if len(jobs) > MAX_JOBS:
             raise invalid(("job", f"at most {MAX_JOBS} jobs can be followed by name"))
         jobs = frozenset(job_name(self._mirror, job) for job in jobs)
-        return Choice(frozenset(asked) or _UNASKED, jobs, self._context.sight(request))
+        return Choice(frozenset(asked) or _UNASKED, jobs, self._context.visibility(request))
 
     async def _write(self, stream: Stream, choice: Choice) -> None:
         self._readers[stream] = choice
@@ -208,36 +212,36 @@ class Events:
                 self._sending.cancel()
                 self._sending = None
 
-    def _takers(self, event: str, job: str = "") -> dict[Sight, list[Stream]]:
+    def _takers(self, event: str, job: str = "") -> dict[Visibility, list[Stream]]:
         """Return the clients that take an event, by what they may see."""
-        found: dict[Sight, list[Stream]] = {}
+        found: dict[Visibility, list[Stream]] = {}
         for stream, choice in self._readers.items():
             if choice.takes(event, job):
-                found.setdefault(choice.sight, []).append(stream)
+                found.setdefault(choice.visibility, []).append(stream)
         return found
 
-    def _overview_readers(self) -> dict[Sight, list[Stream]]:
+    def _overview_readers(self) -> dict[Visibility, list[Stream]]:
         """Return the clients that get the overview, by what they may see. Those who see everything get the same one."""
-        everything: Sight | None = None
-        found: dict[Sight, list[Stream]] = {}
-        for sight, streams in self._takers("overview").items():
-            if sight.unlimited:
-                everything = sight = everything or sight
-            found.setdefault(sight, []).extend(streams)
+        everything: Visibility | None = None
+        found: dict[Visibility, list[Stream]] = {}
+        for visibility, streams in self._takers("overview").items():
+            if visibility.unlimited:
+                everything = visibility = everything or visibility
+            found.setdefault(visibility, []).extend(streams)
         return found
 
     async def _send_overview(self) -> None:
         """Send the overview whenever it changes. Runs until it is cancelled."""
-        last: dict[Sight, dict[str, Any]] = {}
+        last: dict[Visibility, dict[str, Any]] = {}
         while True:
-            for sight, readers in self._overview_readers().items():
+            for visibility, readers in self._overview_readers().items():
                 try:
-                    body = await self._overview(sight)
+                    body = await self._overview(visibility)
                 except HistoryError as error:
                     log.warning("can't send the overview: %s", error)
                     continue
-                if body != last.get(sight):
-                    last[sight] = body
+                if body != last.get(visibility):
+                    last[visibility] = body
                     event = sent_event("overview", encode(body), str(self._mirror.revision))
                     for reader in readers:
                         reader.put(event)
@@ -251,8 +255,8 @@ class Events:
             if name is None:
                 continue
             encoded: dict[Version, bytes | None] = {}
-            for sight, streams in self._takers(name, change.name if name in _OF_JOBS else "").items():
-                version = self._json.version(change, sight)
+            for visibility, streams in self._takers(name, change.name if name in _OF_JOBS else "").items():
+                version = self._json.version(change, visibility)
                 if version is None:
                     continue
                 if version not in encoded:

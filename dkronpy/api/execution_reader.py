@@ -16,7 +16,7 @@ from dkronpy.api.answers import invalid
 from dkronpy.catalog.job_names import DeletedJobs
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.output_feed import OutputFeed
-from dkronpy.history.contract import History, Output, Query, decode_cursor, encode_cursor
+from dkronpy.history.contract import History, Query, StoredOutput, decode_cursor, encode_cursor
 from dkronpy.history.rules import deleted, newest_first
 from dkronpy.history.search import EVERYTHING, Criteria, filtered, search
 from dkronpy.model.execution import Execution, State, parse_execution_id
@@ -129,7 +129,7 @@ class ExecutionReader:
             less += sum(not criteria.match(execution) for execution in found)
         return await self._history.count(query) + len(in_flight) - less
 
-    async def outputs(self, executions: Sequence[Execution], tail: int) -> dict[Key, Output]:
+    async def outputs(self, executions: Sequence[Execution], tail: int) -> dict[Key, StoredOutput]:
         """Return the last `tail` bytes of each execution's stored output."""
         await self.settled(executions)
         keys = [execution.key for execution in executions if execution.state.ran]

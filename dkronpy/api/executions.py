@@ -10,7 +10,7 @@ from typing import Any, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.access import Sight, by, needs
+from dkronpy.api.access import Visibility, by, needs
 from dkronpy.api.answers import Problem, answer, answer_bytes, invalid, no_execution
 from dkronpy.api.context import Context
 from dkronpy.api.execution_reader import ExecutionReader
@@ -44,9 +44,11 @@ def last_line(text: str) -> str:
     return ""
 
 
-async def last_lines(reader: ExecutionReader, sight: Sight, executions: Sequence[Execution]) -> dict[Key, str]:
+async def last_lines(
+    reader: ExecutionReader, visibility: Visibility, executions: Sequence[Execution]
+) -> dict[Key, str]:
     """Return the last line of each execution's output; "" if it has none, or the caller may not see it."""
-    hidden = sight.hides_output(execution.job for execution in executions)
+    hidden = visibility.hides_output(execution.job for execution in executions)
     outputs = await reader.outputs([execution for execution in executions if execution.job not in hidden], _TAIL)
     return {
         execution.key: last_line(text_of(outputs[execution.key])) if execution.key in outputs else ""
@@ -119,7 +121,7 @@ class ExecutionRoutes:
     @needs(Need.VIEW)
     async def get_of_any_job(self, request: web.Request) -> web.Response:
         text = request.match_info["execution"]
-        found = await self._executions.find(text, jobs=self._context.sight(request).names)
+        found = await self._executions.find(text, jobs=self._context.visibility(request).names)
         if not found:
             raise no_execution(text)
         if len(jobs := sorted({execution.job for execution in found})) > 1:
@@ -134,8 +136,10 @@ class ExecutionRoutes:
     @needs(Need.VIEW)
     async def busy(self, request: web.Request) -> web.Response:
         """Return the running executions in the cluster, oldest first."""
-        sight = self._context.sight(request)
-        running = [run for run in self._mirror.in_flight() if run.state is not State.QUEUED and sight.sees(run.job)]
+        visibility = self._context.visibility(request)
+        running = [
+            run for run in self._mirror.in_flight() if run.state is not State.QUEUED and visibility.sees(run.job)
+        ]
         running.sort(key=lambda execution: (execution.started or execution.group, execution.job))
         shapes = [execution_shape(execution, None) for execution in running]
         return answer(request, shapes, headers={"X-Total-Count": str(len(shapes))})
@@ -171,7 +175,7 @@ class ExecutionRoutes:
         """Return the number of successes and failures on each of the last days (UTC), oldest first."""
         days = integer(request, "days", DEFAULT_DAYS, least=1, most=MAX_DAYS)
         today = rfc3339(self._context.services.now())[:10]
-        jobs = self._context.sight(request).names
+        jobs = self._context.visibility(request).names
         counts = await self._context.services.history.stats(days, today=today, jobs=jobs)
         stats = [{"date": day.date, "success_count": day.success, "failed_count": day.failed} for day in counts]
         return answer(request, {"stats": stats})
@@ -201,10 +205,10 @@ class ExecutionRoutes:
     def _jobs(self, request: web.Request, job: str | None, *, with_output: bool) -> frozenset[str] | None:
         """Return the jobs whose runs the caller may see, perhaps with their output, and that have the tags in the
         query; None if these are all. If `job` is given, only that one matters."""
-        sight, wanted = self._context.sight(request), tags(request)
-        jobs = sight.names_with_output if with_output else sight.names
+        visibility, wanted = self._context.visibility(request), tags(request)
+        jobs = visibility.names_with_output if with_output else visibility.names
         if wanted:
-            tagged = {name for name, held in sight.jobs.items() if wanted.items() <= held.value.tags.items()}
+            tagged = {name for name, held in visibility.jobs.items() if wanted.items() <= held.value.tags.items()}
             jobs = frozenset(tagged) if jobs is None else jobs & tagged
         return jobs if job is None or jobs is None else jobs & {job}
 
@@ -234,7 +238,7 @@ async def listed(
     shapes = await shapes_with_output(context, request, executions, tail)
     if not present(request, "last_line"):
         return shapes
-    lines = await last_lines(context.executions, context.sight(request), executions)
+    lines = await last_lines(context.executions, context.visibility(request), executions)
     return [
         msgspec.structs.replace(shape, last_line=lines[execution.key])
         for shape, execution in zip(shapes, executions, strict=True)
@@ -246,7 +250,7 @@ async def shapes_with_output(
 ) -> list[ExecutionShape]:
     """Return executions with the last `tail` bytes of their output, if the caller may see it. Failed ones say whether
     their job works again."""
-    hidden = context.sight(request).hides_output(execution.job for execution in executions)
+    hidden = context.visibility(request).hides_output(execution.job for execution in executions)
     outputs = await context.executions.outputs([e for e in executions if e.job not in hidden], tail)
     shapes: list[ExecutionShape] = []
     for execution in executions:

@@ -101,8 +101,8 @@ class ExplainRoutes:
         around = integer(request, "around", 0, most=MAX_AROUND)
         show = clock_in(_timezone(request) or held.value.timezone, now)
         name = held.value.name
-        sight = self._context.sight(request)
-        edits = sight.edits(await self._services.jobs.edits(name))
+        visibility = self._context.visibility(request)
+        edits = visibility.edits(await self._services.jobs.edits(name))
         found = await self._moments.at(name, edits, at, SECOND)
         if switch(request, "minute") and found.fire is None and not found.executions:
             found = await self._moments.at(name, edits, at, MINUTE)
@@ -132,7 +132,7 @@ class ExplainRoutes:
                 definition=None if job is None else job.document(),
                 definition_since=None if edit is None else rfc3339(edit.since),
                 definition_by=None if edit is None else edit.by,
-                executions=shapes if sight.allows(Need.OUTPUT, name) else [*map(without_output, shapes)],
+                executions=shapes if visibility.allows(Need.OUTPUT, name) else [*map(without_output, shapes)],
                 state=_state(found.run) if found.executions else None,
                 before=await self._before(name, found, around, now, show) if around else [],
                 after=await self._after(held.value, found, around, now, show) if around else [],

@@ -13,7 +13,7 @@ from dkronpy.model.execution import Execution, State, Trigger
 from dkronpy.model.job import Edit, Job
 from dkronpy.model.units import SECOND
 from dkronpy.planning.backlog import edit_in_force
-from dkronpy.planning.elsewhere import MAX_EARLY
+from dkronpy.planning.external_runs import MAX_EARLY
 from dkronpy.planning.fires import next_fire, readable_schedule
 from dkronpy.schedule import Schedule
 

@@ -12,7 +12,7 @@ from dkronpy.api.answers import Problem, answer, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.requests import integer, json_object, read_body
 from dkronpy.model.access import Need
-from dkronpy.model.activity import Action, Kind
+from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.execution import execution_id
 from dkronpy.model.external_runs import Ping
 from dkronpy.model.fields import validated
@@ -42,7 +42,7 @@ class RecordRoutes:
         name, id = _named(request)
         spec = validated(RunSpec, await json_object(request))
         key = await self._records.put(name, id, spec, by=by(request))
-        self._acts.note(by(request), Action.REPORTED, Kind.RUN, name)
+        self._acts.note(by(request), Action.REPORTED, ObjectKind.RUN, name)
         return _stored(request, key)
 
     @needs(Need.RUN)
@@ -100,7 +100,7 @@ class PingRoutes:
     async def get(self, request: web.Request) -> web.Response:
         """Return the job's ping URL. The first request creates it."""
         response = await self._url(request, renew=False)
-        self._acts.note(by(request), Action.READ, Kind.PING, request.match_info["job"])
+        self._acts.note(by(request), Action.READ, ObjectKind.PING, request.match_info["job"])
         return response
 
     @needs(Need.EDIT)

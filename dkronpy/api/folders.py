@@ -16,7 +16,7 @@ from dkronpy.api.answers import answer, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.requests import switch
 from dkronpy.catalog.job_names import open_runs, state_of
-from dkronpy.catalog.mirror import Held, Mirror
+from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.model.access import Need
 from dkronpy.model.job import Job, JobStatus
 
@@ -63,7 +63,7 @@ _ENTRY: Final = re.compile(r"(tags|metadata)\[(.+)\]", re.DOTALL)
 _Test = Callable[[Job], bool]
 
 
-def selected(request: web.Request, context: Context) -> list[Held[Job]]:
+def selected(request: web.Request, context: Context) -> list[Versioned[Job]]:
     """Return the jobs that the caller may see and that match all filters in the query, sorted by name. Raises Problem
     400."""
     found = context.jobs(request)
@@ -145,7 +145,7 @@ class FolderRoutes:
         """Return the folders for each `by` in the query, sorted by name; the default is `name`. The filters of
         `/v1/jobs` apply."""
         sorters = {
-            by: folders_by(by, self._context.sight(request).jobs) for by in request.query.getall("by", ("name",))
+            by: folders_by(by, self._context.visibility(request).jobs) for by in request.query.getall("by", ("name",))
         }
         jobs = [held.value for held in selected(request, self._context)]
         broken = [job for job in jobs if job.name in self._outages]

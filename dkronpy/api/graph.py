@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.access import Sight, needs
+from dkronpy.api.access import Visibility, needs
 from dkronpy.api.answers import answer
 from dkronpy.api.context import Context
 from dkronpy.api.shapes import ParentRunShape, parent_runs
@@ -57,34 +57,34 @@ class GraphRoutes:
     @needs(Need.VIEW)
     async def all(self, request: web.Request) -> web.Response:
         """Return all jobs that have parents or dependents."""
-        sight = self._context.sight(request)
+        visibility = self._context.visibility(request)
         found = (
             name
-            for name, held in sight.jobs.items()
-            if held.value.dependency is not None or self._children(name, sight)
+            for name, held in visibility.jobs.items()
+            if held.value.dependency is not None or self._children(name, visibility)
         )
-        return answer(request, {"jobs": self._nodes(found, sight)})
+        return answer(request, {"jobs": self._nodes(found, visibility)})
 
     @needs(Need.VIEW)
     async def around(self, request: web.Request) -> web.Response:
         """Return the job with all its direct and indirect parents and dependents."""
         name = request.match_info["job"]
         self._context.held(name)
-        sight = self._context.sight(request)
-        jobs = sight.jobs
+        visibility = self._context.visibility(request)
+        jobs = visibility.jobs
         above = _reached(name, lambda job: jobs[job].value.parents if job in jobs else ())
-        below = _reached(name, lambda job: self._children(job, sight))
-        return answer(request, {"jobs": self._nodes((job for job in above | below if job in jobs), sight)})
+        below = _reached(name, lambda job: self._children(job, visibility))
+        return answer(request, {"jobs": self._nodes((job for job in above | below if job in jobs), visibility)})
 
-    def _children(self, name: str, sight: Sight) -> set[str]:
+    def _children(self, name: str, visibility: Visibility) -> set[str]:
         """Return the job's dependents that the caller may see."""
-        return self._mirror.dependents.get(name, set()) - sight.hidden_dependents(name)
+        return self._mirror.dependents.get(name, set()) - visibility.hidden_dependents(name)
 
-    def _nodes(self, names: Iterable[str], sight: Sight) -> list[NodeShape]:
+    def _nodes(self, names: Iterable[str], visibility: Visibility) -> list[NodeShape]:
         now = self._context.services.now()
-        return [self._node(self._mirror.jobs[name].value, now, sight) for name in sorted(names)]
+        return [self._node(self._mirror.jobs[name].value, now, visibility) for name in sorted(names)]
 
-    def _node(self, job: Job, now: int, sight: Sight) -> NodeShape:
+    def _node(self, job: Job, now: int, visibility: Visibility) -> NodeShape:
         mirror, dependency, state = self._mirror, job.dependency, state_of(self._mirror, job.name)
         parents = () if dependency is None else dependency.parents
         return NodeShape(
@@ -103,7 +103,7 @@ class GraphRoutes:
             ],
             require=None if dependency is None else dependency.require.value,
             window=None if dependency is None else format_duration(dependency.window),
-            children=sorted(self._children(job.name, sight)),
+            children=sorted(self._children(job.name, visibility)),
         )
 
 

@@ -7,7 +7,7 @@ from typing import Any, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.access import Sight, by, needs
+from dkronpy.api.access import Visibility, by, needs
 from dkronpy.api.answers import Problem, answer, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.requests import json_object, present
@@ -66,15 +66,15 @@ class GroupRoutes:
 
     @needs(Need.SIGN_IN)
     async def all(self, request: web.Request) -> web.Response:
-        sight, users = self._context.sight(request), self._users()
-        return answer(request, [self._shape(name, sight, *users) for name in sorted(self._names(sight))])
+        visibility, users = self._context.visibility(request), self._users()
+        return answer(request, [self._shape(name, visibility, *users) for name in sorted(self._names(visibility))])
 
     @needs(Need.SIGN_IN)
     async def get(self, request: web.Request) -> web.Response:
-        name, sight = request.match_info["group"], self._context.sight(request)
-        if name not in self._names(sight):
+        name, visibility = request.match_info["group"], self._context.visibility(request)
+        if name not in self._names(visibility):
             raise _unknown(name)
-        return answer(request, self._shape(name, sight, *self._users()))
+        return answer(request, self._shape(name, visibility, *self._users()))
 
     @needs(Need.EDIT_ALL)
     async def put(self, request: web.Request) -> web.Response:
@@ -90,21 +90,21 @@ class GroupRoutes:
             raise invalid(("name", f"must be {name!r}, as in the path"))
         places, description = _places(body), _description(body)
         created = await self._groups.define(name, places, description, by=by(request), take=present(request, "take"))
-        shape = self._shape(name, self._context.sight(request), *self._users())
+        shape = self._shape(name, self._context.visibility(request), *self._users())
         return answer(request, shape, status=201 if created else 200)
 
     @needs(Need.EDIT_ALL)
     async def delete(self, request: web.Request) -> web.Response:
         """Delete a group's definition. If jobs still name the group, it allows one run."""
         name = request.match_info["group"]
-        shape = self._shape(name, self._context.sight(request), *self._users())
+        shape = self._shape(name, self._context.visibility(request), *self._users())
         if not await self._groups.undefine(name, by=by(request), take=present(request, "take")):
             raise _unknown(name)
         return answer(request, shape)
 
-    def _names(self, sight: Sight) -> set[str]:
-        """Return the names of the groups that are defined, or that a job in sight names."""
-        named = (name for held in sight.jobs.values() for name in held.value.concurrency_groups)
+    def _names(self, visibility: Visibility) -> set[str]:
+        """Return the names of the groups that are defined, or that a visible job names."""
+        named = (name for held in visibility.jobs.values() for name in held.value.concurrency_groups)
         return {*self._mirror.concurrency_groups, *named}
 
     def _users(self) -> tuple[dict[str, dict[tuple[str, int], Execution]], dict[str, dict[tuple[str, int], Execution]]]:
@@ -123,7 +123,7 @@ class GroupRoutes:
     def _shape(
         self,
         name: str,
-        sight: Sight,
+        visibility: Visibility,
         held: dict[str, dict[tuple[str, int], Execution]],
         waiting: dict[str, dict[tuple[str, int], Execution]],
     ) -> GroupShape:
@@ -139,19 +139,19 @@ class GroupRoutes:
             updated_by=group.by,
             source=group.source,
             removed_from=group.removed_from,
-            running=_holders(running, sight),
-            waiting=_holders(queued, sight),
+            running=_holders(running, visibility),
+            waiting=_holders(queued, visibility),
             running_count=len(running),
             waiting_count=len(queued),
         )
 
 
-def _holders(found: dict[tuple[str, int], Execution], sight: Sight) -> list[HolderShape]:
+def _holders(found: dict[tuple[str, int], Execution], visibility: Visibility) -> list[HolderShape]:
     oldest_first = sorted(found.items(), key=lambda item: item[1].decided)
     return [
         HolderShape(job, run, str(run), time_or_null(execution.decided))
         for (job, run), execution in oldest_first
-        if sight.unlimited or job in sight.jobs
+        if visibility.unlimited or job in visibility.jobs
     ]
 
 

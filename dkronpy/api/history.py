@@ -57,11 +57,11 @@ class HistoryRoutes:
         if len(names) > MAX_JOBS:
             raise invalid(("job", f"at most {MAX_JOBS} jobs are allowed in one request"))
         limit = integer(request, "limit", 15, least=1, most=MAX_RECENT)
-        turn, sight = asyncio.Semaphore(_AT_ONCE), self._context.sight(request)
+        turn, visibility = asyncio.Semaphore(_AT_ONCE), self._context.visibility(request)
 
         async def ticks(name: str) -> list[TickShape]:
             job = job_name(self._context.services.mirror, name)
-            if not sight.sees(job):
+            if not visibility.sees(job):
                 return []
             async with turn:
                 found, _ = await self._executions.page(Query(job=job), limit=limit)

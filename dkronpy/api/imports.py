@@ -19,7 +19,7 @@ from dkronpy.catalog.job_names import deleted_until, state_of
 from dkronpy.catalog.mirror import Change
 from dkronpy.catalog.writing import Owned
 from dkronpy.model.access import Need
-from dkronpy.model.activity import Action, Kind
+from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.execution import Execution, OutputChunk
 from dkronpy.model.fields import SpecError
 from dkronpy.model.job import Job, JobState
@@ -166,7 +166,7 @@ class ImportRoutes:
             raise Problem(409, f"the history of job {name!r} is being deleted: try again", headers={"Retry-After": "1"})
         executions, chunks = self._checked(decode(await read_body(request.clone(client_max_size=MAX_IMPORT))), name)
         await self._history.write(executions, chunks)
-        self._acts.note(by(request), Action.IMPORTED, Kind.RUN, name)
+        self._acts.note(by(request), Action.IMPORTED, ObjectKind.RUN, name)
         if present(request, "count"):
             try:
                 async with asyncio.timeout(COUNT_WAIT):

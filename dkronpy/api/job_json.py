@@ -7,11 +7,11 @@ from collections.abc import AsyncIterator, Callable, Iterable, Sequence, Set
 from dataclasses import dataclass
 from typing import Final, TypeVar
 
-from dkronpy.api.access import Sight
+from dkronpy.api.access import Visibility
 from dkronpy.api.answers import encode
 from dkronpy.api.shapes import job_shape
 from dkronpy.catalog.job_names import open_runs, state_of
-from dkronpy.catalog.mirror import Change, Held, Mirror
+from dkronpy.catalog.mirror import Change, Mirror, Versioned
 from dkronpy.model.job import Job, JobState
 from dkronpy.planning.exclusions import Exclusions, early_fires
 from dkronpy.planning.fires import readable_schedule
@@ -53,7 +53,7 @@ class JobJson:
         self.exclusions = self._read_calendars()
         mirror.subscribe(self._changed)
 
-    def body(self, held: Held[Job], hidden: Set[str] = frozenset()) -> bytes:
+    def body(self, held: Versioned[Job], hidden: Set[str] = frozenset()) -> bytes:
         """Return the JSON of this revision of a job together with its current state. It leaves out the names of
         dependents that are `hidden`."""
         name = held.value.name
@@ -80,7 +80,7 @@ class JobJson:
             )
         )
 
-    def next(self, held: Held[Job]) -> int | None:
+    def next(self, held: Versioned[Job]) -> int | None:
         """Return the job's next fire (ns); None if it has none."""
         view = self._views.get(held.value.name)
         if view is None or view.revision != held.revision:
@@ -95,7 +95,7 @@ class JobJson:
         """Return the next fire of each job that has one, as (time, job)."""
         return [(next, held.value.name) async for held in unhurried(self.jobs()) if (next := self.next(held))]
 
-    def jobs(self) -> list[Held[Job]]:
+    def jobs(self) -> list[Versioned[Job]]:
         """Return all jobs, sorted by name."""
         if self._names is None:
             self._names = sorted(self._mirror.jobs)
@@ -109,11 +109,11 @@ class JobJson:
             text = self._texts[job.name] = _searched(job)
         return text
 
-    async def array(self, jobs: Iterable[Held[Job]], sight: Sight | None = None) -> bytes:
-        """Return a JSON array of the jobs. With a `sight`, it only names dependents that are in sight."""
+    async def array(self, jobs: Iterable[Versioned[Job]], visibility: Visibility | None = None) -> bytes:
+        """Return a JSON array of the jobs. With a `visibility`, it only names dependents that are visible."""
 
-        def body(held: Held[Job]) -> bytes:
-            return self.body(held, frozenset() if sight is None else sight.hidden_dependents(held.value.name))
+        def body(held: Versioned[Job]) -> bytes:
+            return self.body(held, frozenset() if visibility is None else visibility.hidden_dependents(held.value.name))
 
         return b"[" + b",".join([body(held) async for held in unhurried(jobs)]) + b"]"
 
@@ -128,7 +128,7 @@ class JobJson:
             self._all_until = min((view.until for view in self._views.values()), default=NEVER)
         return body
 
-    def _view(self, held: Held[Job]) -> _View:
+    def _view(self, held: Versioned[Job]) -> _View:
         job = held.value
         view = _View(held.revision, readable_schedule(job))
         current = self._mirror.jobs.get(job.name)

@@ -20,7 +20,7 @@ from dkronpy.api.requests import etag, expected_revision, integer, json_body, js
 from dkronpy.api.shapes import JOB_FIELDS, triggered
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.jobs import Written, parent_errors
-from dkronpy.catalog.mirror import Held
+from dkronpy.catalog.mirror import Versioned
 from dkronpy.model.access import Need
 from dkronpy.model.job import Job
 from dkronpy.model.parameter import given
@@ -62,19 +62,19 @@ class JobRoutes:
 
     @needs(Need.VIEW)
     async def all(self, request: web.Request) -> web.Response:
-        sight = self._context.sight(request)
-        if sight.unlimited and "?" not in request.raw_path:
+        visibility = self._context.visibility(request)
+        if visibility.unlimited and "?" not in request.raw_path:
             body = await self._job_json.all()
             return answer_bytes(request, body, headers={"X-Total-Count": str(len(self._mirror.jobs))})
         found = selected(request, self._context)
         if "by" in request.query or "folder" in request.query:
-            folders = folders_by(request.query.get("by", ""), sight.jobs)
+            folders = folders_by(request.query.get("by", ""), visibility.jobs)
             folder = request.query.get("folder", "")
             found = [held for held in found if folder in (folders(held.value) or ("",))]
         found = await self._sorted(request, found)
         start = integer(request, "_start", 0)
         end = integer(request, "_end", len(found))
-        body = await self._job_json.array(found[start:end], sight)
+        body = await self._job_json.array(found[start:end], visibility)
         return answer_bytes(request, body, headers={"X-Total-Count": str(len(found))})
 
     @needs(Need.EDIT)
@@ -97,7 +97,7 @@ class JobRoutes:
         name = request.match_info.get("job")
         if name is None:
             named = name_in(data)
-            if named is None or named not in self._context.sight(request).jobs:
+            if named is None or named not in self._context.visibility(request).jobs:
                 return await self._put(request, data, status=201)
             name = named
         _same_name(data, name)
@@ -116,7 +116,7 @@ class JobRoutes:
         held = self._context.held(name := request.match_info["job"])
         body = self._context.job_body(request, held)
         expect = expected_revision(request, held.revision)
-        sees = self._context.sight(request).sees
+        sees = self._context.visibility(request).sees
         await self._jobs.delete(name, by=by(request), expect=expect, take=present(request, "take"), sees=sees)
         return answer_bytes(request, body)
 
@@ -150,7 +150,7 @@ class JobRoutes:
 
     async def _put(self, request: web.Request, data: Any, *, status: int) -> web.Response:
         """Create or replace a job. Responds with 201 if it is new, and with `status` if it was replaced."""
-        held = self._context.sight(request).jobs.get(name_in(data) or "")
+        held = self._context.visibility(request).jobs.get(name_in(data) or "")
         expect = expected_revision(request, 0 if held is None else held.revision)
         old = None if held is None else held.value
         job = writable(request, old, self._checked(request, data, old))
@@ -176,7 +176,7 @@ class JobRoutes:
             calendars=self._context.calendars,
             channels=self._mirror.channels,
             secrets=self._context.usable_secrets(request),
-            parents=lambda job: parent_errors(self._mirror, job, self._context.sight(request).sees_parent),
+            parents=lambda job: parent_errors(self._mirror, job, self._context.visibility(request).sees_parent),
         )
 
     def _written(self, request: web.Request, written: Written, *, status: int, data: object = None) -> web.Response:
@@ -190,7 +190,7 @@ class JobRoutes:
         headers = {"Location": f"/v1/jobs/{quote(held.value.name)}", "ETag": etag(held.revision)}
         return answer_bytes(request, body, status=status, headers=headers)
 
-    async def _sorted(self, request: web.Request, found: list[Held[Job]]) -> list[Held[Job]]:
+    async def _sorted(self, request: web.Request, found: list[Versioned[Job]]) -> list[Versioned[Job]]:
         sort = request.query.get("_sort", "") or "name"
         order = request.query.get("_order", "").upper() or "ASC"
         key = self._sort_keys().get(sort)
@@ -204,7 +204,7 @@ class JobRoutes:
         pairs = sorted(zip(keys, found, strict=True), key=itemgetter(0), reverse=order == "DESC")
         return [held for _, held in pairs]
 
-    def _sort_keys(self) -> dict[str, Callable[[Held[Job]], Any]]:
+    def _sort_keys(self) -> dict[str, Callable[[Versioned[Job]], Any]]:
         return {
             "id": lambda held: held.value.name,
             "name": lambda held: held.value.name,

@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.api.access import Sight
+from dkronpy.api.access import Visibility
 from dkronpy.catalog.job_names import DeletedJobs
 from dkronpy.catalog.mirror import Change, Mirror
 from dkronpy.history.contract import History, Query
@@ -51,7 +51,8 @@ class Minute(msgspec.Struct, gc=False):
 
 
 class LastDay:
-    """The results of the last day, of the jobs that `sight` shows (None: of all). `now` returns ns since the epoch."""
+    """The results of the last day, of the jobs that `visibility` shows (None: of all). `now` returns ns since the
+    epoch."""
 
     def __init__(
         self,
@@ -59,12 +60,12 @@ class LastDay:
         history: History,
         deleted_jobs: DeletedJobs,
         now: Callable[[], int],
-        sight: Sight | None = None,
+        visibility: Visibility | None = None,
     ) -> None:
         self._history = history
         self._deleted_jobs = deleted_jobs
         self._now = now
-        self._sight = sight
+        self._visibility = visibility
         self._reading: asyncio.Task[None] | None = None
         self._begin()
         self._unsubscribe = mirror.subscribe(self._changed)
@@ -131,7 +132,7 @@ class LastDay:
 
     async def _found(self, began: int) -> list[Execution]:
         """Return the executions of the day before `began` (ns)."""
-        query = Query(since=began - MINUTES * MINUTE, jobs=None if self._sight is None else self._sight.names)
+        query = Query(since=began - MINUTES * MINUTE, jobs=None if self._visibility is None else self._visibility.names)
         found: list[Execution] = []
         cursor: str | None = None
         while len(found) < _MAX_READ:
@@ -150,13 +151,13 @@ class LastDay:
                 self._run_changed(change.old, change.new)
 
     def _counts(self, job: str) -> bool:
-        return self._sight is None or self._sight.sees(job)
+        return self._visibility is None or self._visibility.sees(job)
 
     def _job_changed(self, change: Change) -> None:
         if change.new is None:
             self._problems.pop(change.name, None)
-        elif self._sight is not None and change.old is not None:
-            access = self._sight.access
+        elif self._visibility is not None and change.old is not None:
+            access = self._visibility.access
             before, after = (access.allows(Need.VIEW, change.name, job) for job in (change.old, change.new))
             if before != after:
                 self._begin()

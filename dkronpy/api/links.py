@@ -77,8 +77,8 @@ class LinkRoutes:
     @needs(Need.VIEW)
     async def of_all(self, request: web.Request) -> web.Response:
         """Return the links of all jobs, without their paths."""
-        sight = self._context.sight(request)
-        found = [shape for job in sorted(self._mirror.links) if sight.sees(job) for shape in self._of(job)]
+        visibility = self._context.visibility(request)
+        found = [shape for job in sorted(self._mirror.links) if visibility.sees(job) for shape in self._of(job)]
         return answer(request, found)
 
     @needs(Need.VIEW)

@@ -8,7 +8,7 @@ from typing import Any, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.access import Sight, needs
+from dkronpy.api.access import Visibility, needs
 from dkronpy.api.answers import Problem, answer
 from dkronpy.api.context import Context
 from dkronpy.api.job_json import unhurried
@@ -63,7 +63,7 @@ class NodeRoutes:
         if wanted := tags(request):
             picked = set(matching(wanted, self._open(members)))
             members = [member for member in members if member.name in picked]
-        return answer(request, self._shapes(members, self._context.sight(request)))
+        return answer(request, self._shapes(members, self._context.visibility(request)))
 
     @needs(Need.SIGN_IN)
     async def get(self, request: web.Request) -> web.Response:
@@ -79,17 +79,17 @@ class NodeRoutes:
             async for held in unhurried(self._context.jobs(request))
             if matching(held.value.tags, able(held.value, there))
         ]
-        body: dict[str, Any] = msgspec.to_builtins(self._shapes(found, self._context.sight(request))[0])
+        body: dict[str, Any] = msgspec.to_builtins(self._shapes(found, self._context.visibility(request))[0])
         return answer(request, {**body, "jobs": fitting[:limit], "jobs_total": len(fitting)})
 
     def _open(self, members: list[Member]) -> list[Member]:
         """Return the members that are not drained."""
         return [member for member in members if member.name not in self._mirror.drains]
 
-    def _shapes(self, members: list[Member], sight: Sight) -> list[NodeShape]:
+    def _shapes(self, members: list[Member], visibility: Visibility) -> list[NodeShape]:
         running, ordered = Counter[str](), Counter[str]()
         for execution in self._mirror.in_flight():
-            if not (sight.unlimited or execution.job in sight.jobs):
+            if not (visibility.unlimited or execution.job in visibility.jobs):
                 continue
             if execution.state is State.RUNNING:
                 running[execution.node] += 1

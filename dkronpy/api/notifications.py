@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.access import Sight, needs
+from dkronpy.api.access import Visibility, needs
 from dkronpy.api.answers import answer, invalid
 from dkronpy.api.channels import channel_fault
 from dkronpy.api.context import Context
@@ -85,12 +85,12 @@ class NotificationRoutes:
         job, channel = request.query.get("job"), request.query.get("channel")
         job = job and job_name(self._mirror, job)
         since, until = time(request, "since", None) or 0, time(request, "until", None)
-        sight = self._context.sight(request)
+        visibility = self._context.visibility(request)
         found: list[NotificationShape] = []
         for id, held in sorted(self._mirror.notifications.items(), reverse=True):
             if len(found) == limit:
                 break
-            notification = seen_part(held.value, sight)
+            notification = seen_part(held.value, visibility)
             if notification is None:
                 continue
             about = job is None or any(
@@ -102,11 +102,11 @@ class NotificationRoutes:
         return answer(request, found)
 
 
-def seen_part(notification: Notification, sight: Sight) -> Notification | None:
+def seen_part(notification: Notification, visibility: Visibility) -> Notification | None:
     """Return the part of a notification that concerns jobs that somebody may see; None if there is none."""
-    if sight.unlimited:
+    if visibility.unlimited:
         return notification
-    subjects = tuple(one for one in notification.subjects if one.outage.of_job and sight.sees(one.name))
+    subjects = tuple(one for one in notification.subjects if one.outage.of_job and visibility.sees(one.name))
     return msgspec.structs.replace(notification, subjects=subjects, more=0) if subjects else None
 
 
@@ -216,13 +216,13 @@ class RecipientRoutes:
         if len(names) > MAX_JOBS:
             raise invalid(("job", f"at most {MAX_JOBS} jobs are allowed in one request"))
         found = {name: find_job(self._services.mirror, name) for name in names}
-        channels, sight = self._channels(), self._context.sight(request)
+        channels, visibility = self._channels(), self._context.visibility(request)
         return answer(
             request,
             {
                 name: self._shape(job.value, channels)
                 for name, job in found.items()
-                if job and sight.sees(job.value.name)
+                if job and visibility.sees(job.value.name)
             },
         )
 

@@ -19,7 +19,7 @@ from dkronpy.api.requests import integer, present
 from dkronpy.api.shapes import execution_shape
 from dkronpy.api.streams import Stream, sent_event
 from dkronpy.catalog.mirror import Change
-from dkronpy.history.contract import HistoryError, Output
+from dkronpy.history.contract import HistoryError, StoredOutput
 from dkronpy.model.access import Need
 from dkronpy.model.execution import execution_id
 from dkronpy.model.order import Key
@@ -139,5 +139,5 @@ class OutputRoutes:
         if text:
             await stream.write(sent_event("output", encode({"offset": offset, "data": text}), str(following)))
 
-    async def _read(self, key: Key, offset: int) -> Output:
+    async def _read(self, key: Key, offset: int) -> StoredOutput:
         return await self._history.output(*key, offset=offset, limit=_PIECE)

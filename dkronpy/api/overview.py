@@ -10,7 +10,7 @@ import msgspec
 from aiohttp import web
 
 from dkronpy import __version__
-from dkronpy.api.access import PerSight, Sight, needs
+from dkronpy.api.access import PerVisibility, Visibility, needs
 from dkronpy.api.answers import answer
 from dkronpy.api.cluster import pause_shape
 from dkronpy.api.context import Context
@@ -90,12 +90,12 @@ def run_shape(execution: Execution, usual_seconds: float | msgspec.UnsetType | N
 class OverviewRoutes:
     """The route of the overview. `/v1/events?only=overview` also sends its `body`."""
 
-    def __init__(self, context: Context, last_days: PerSight[LastDay]) -> None:
+    def __init__(self, context: Context, last_days: PerVisibility[LastDay]) -> None:
         self._context = context
         self._services = context.services
         self._mirror = context.services.mirror
         self._last_days = last_days
-        self._next_fires = PerSight(lambda sight: NextFires(self._mirror, context.job_json, sight))
+        self._next_fires = PerVisibility(lambda visibility: NextFires(self._mirror, context.job_json, visibility))
         self._history_check = HistoryCheck(context.services.history)
 
     def routes(self) -> list[web.RouteDef]:
@@ -103,12 +103,12 @@ class OverviewRoutes:
 
     @needs(Need.VIEW)
     async def get(self, request: web.Request) -> web.Response:
-        return answer(request, await self.body(self._context.sight(request), whole=True))
+        return answer(request, await self.body(self._context.visibility(request), whole=True))
 
-    async def body(self, sight: Sight, *, whole: bool = False) -> dict[str, Any]:
+    async def body(self, visibility: Visibility, *, whole: bool = False) -> dict[str, Any]:
         """Return the overview of the jobs that somebody may see. Slow parts are computed in the background, and may be
         incomplete unless `whole` is set. Raises HistoryError."""
-        last_day, next_fires = self._last_days.of(sight), self._next_fires.of(sight)
+        last_day, next_fires = self._last_days.of(visibility), self._next_fires.of(visibility)
         reading = last_day.ready()
         finding = next_fires.find(self._services.now())
         checking = self._history_check.check()
@@ -124,7 +124,7 @@ class OverviewRoutes:
         cluster, mirror = self._services.cluster, self._mirror
         settings = self._services.settings()
         members = cluster.members()
-        in_flight = [run for run in mirror.in_flight() if sight.sees(run.job)]
+        in_flight = [run for run in mirror.in_flight() if visibility.sees(run.job)]
         running = sorted(in_flight, key=lambda run: (run.started or run.decided, run.job))
         day = last_day.minutes(1440)
         return {
@@ -139,7 +139,7 @@ class OverviewRoutes:
             "issues": [*self._services.faults()],
             "warnings": [*self._services.warnings()],
             "alarms": [
-                {"name": name, "text": _text(alarm, sight), "since": time_or_null(alarm.since), "by": alarm.by}
+                {"name": name, "text": _text(alarm, visibility), "since": time_or_null(alarm.since), "by": alarm.by}
                 for name, alarm in mirror.open_alarms.items()
             ],
             "lag": round(next_fires.lag(now) / SECOND, 1),
@@ -151,12 +151,12 @@ class OverviewRoutes:
                 "servers": sum(member.alive and member.tags.get("server") == "true" for member in members),
                 "drained": sum(member.alive and member.name in mirror.drains for member in members),
             },
-            "jobs": self._jobs(sight),
+            "jobs": self._jobs(visibility),
             "in_flight": {
                 state.value: sum(run.state is state for run in running)
                 for state in (State.RUNNING, State.DISPATCHED, State.QUEUED)
             },
-            "outages": self._outages(sight),
+            "outages": self._outages(visibility),
             "runs": [run_shape(run, self._usual_seconds(run.job)) for run in running[-SHOWN_RUNS:]][::-1],
             "problems": [run_shape(run) for run in last_day.problems()[:SHOWN_RUNS]],
             "day": {name: sum(getattr(minute, name) for minute in day) for name in _ENDS},
@@ -167,20 +167,20 @@ class OverviewRoutes:
     def _usual_seconds(self, job: str) -> float | None:
         return seconds_or_null(usual_duration(state_of(self._mirror, job)))
 
-    def _jobs(self, sight: Sight) -> dict[str, int]:
+    def _jobs(self, visibility: Visibility) -> dict[str, int]:
         failing = (JobStatus.FAILED, JobStatus.PARTIALLY_FAILED)
-        jobs, states = sight.jobs, self._mirror.states
+        jobs, states = visibility.jobs, self._mirror.states
         return {
             "total": len(jobs),
             "disabled": sum(held.value.disabled for held in jobs.values()),
             "failing": sum(held.value.status in failing for name, held in states.items() if name in jobs),
-            "in_outage": len(sight.outages),
+            "in_outage": len(visibility.outages),
         }
 
-    def _outages(self, sight: Sight) -> list[OutageShape]:
+    def _outages(self, visibility: Visibility) -> list[OutageShape]:
         """Return the outages that began last."""
         states = self._mirror.states
-        found = ((name, states[name].value.outage) for name in sight.outages)
+        found = ((name, states[name].value.outage) for name in visibility.outages)
         latest = heapq.nlargest(SHOWN_OUTAGES, ((outage.since, name, outage) for name, outage in found if outage))
         return [
             OutageShape(name, outage.problem, time_or_null(since), outage.count, outage.node, outage.detail)
@@ -191,9 +191,9 @@ class OverviewRoutes:
 _ENDS: Final = ("success", "failed", "killed", "skipped", "missed")
 
 
-def _text(alarm: Alarm, sight: Sight) -> str:
+def _text(alarm: Alarm, visibility: Visibility) -> str:
     """Return what somebody may read of an alarm. Only its first sentence never names a job."""
-    return alarm.text if sight.unlimited else alarm.text.partition(". ")[0].rstrip(".") + "."
+    return alarm.text if visibility.unlimited else alarm.text.partition(". ")[0].rstrip(".") + "."
 
 
 def _columns(minutes: list[Minute]) -> dict[str, Any]:

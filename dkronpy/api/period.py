@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.access import PerSight, Sight, needs
+from dkronpy.api.access import PerVisibility, Visibility, needs
 from dkronpy.api.answers import answer, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.executions import last_lines
@@ -69,18 +69,18 @@ class Troubles:
         self._mirror = context.services.mirror
         self._reader = context.executions
 
-    async def broken(self, period: Period, sight: Sight) -> tuple[int, list[BrokenShape]]:
+    async def broken(self, period: Period, visibility: Visibility) -> tuple[int, list[BrokenShape]]:
         """Return how many of the outages that last began before the end of the period, and the gravest and newest of
         them."""
-        jobs, states = sight.jobs, self._mirror.states
+        jobs, states = visibility.jobs, self._mirror.states
         found = [
             (name, outage)
-            for name in sight.outages
+            for name in visibility.outages
             if name in jobs and (outage := states[name].value.outage) is not None and outage.since <= period.until
         ]
         first = heapq.nsmallest(SHOWN, found, key=lambda one: (_ORDER[one[1].problem], -one[1].since, one[0]))
         runs = await self._runs(first)
-        lines = await last_lines(self._reader, sight, [run for run in runs if run is not None])
+        lines = await last_lines(self._reader, visibility, [run for run in runs if run is not None])
         return len(found), [
             BrokenShape(
                 job=name,
@@ -97,21 +97,21 @@ class Troubles:
             if name in jobs  # it may have been deleted in the meantime
         ]
 
-    async def recovered(self, period: Period, sight: Sight) -> tuple[list[RecoveredShape], bool]:
+    async def recovered(self, period: Period, visibility: Visibility) -> tuple[list[RecoveredShape], bool]:
         """Return the jobs that failed last, and whether all failures in the period were examined."""
-        executions, complete = await self._reader.newest(period.query(_BAD, sight.names), _MAX_READ)
+        executions, complete = await self._reader.newest(period.query(_BAD, visibility.names), _MAX_READ)
         bad: dict[str, list[Execution]] = {}
         for execution in executions:
             bad.setdefault(execution.job, []).append(execution)
-        for name, run in zip(ended := self._ended(period, sight), await self._runs(ended.items()), strict=True):
+        for name, run in zip(ended := self._ended(period, visibility), await self._runs(ended.items()), strict=True):
             if run is not None:
                 bad.setdefault(name, [run])
-        jobs = sight.jobs
+        jobs = visibility.jobs
         candidates = [runs for name, runs in bad.items() if name in jobs and name not in self._mirror.outages]
         latest = heapq.nlargest(SHOWN, candidates, key=lambda runs: runs[0].group)
         shown = [run for run in await asyncio.gather(*map(self._last_failure, latest)) if run is not None]
         times = await asyncio.gather(*map(self._recovery, shown))
-        lines = await last_lines(self._reader, sight, shown)
+        lines = await last_lines(self._reader, visibility, shown)
         return [
             RecoveredShape(run.job, time_or_null(time), held.value.external, run_shape(run), lines[run.key])
             for run, time in zip(shown, times, strict=True)
@@ -131,7 +131,7 @@ class Troubles:
                 return execution
         return None
 
-    def _ended(self, period: Period, sight: Sight) -> dict[str, Outage]:
+    def _ended(self, period: Period, visibility: Visibility) -> dict[str, Outage]:
         """Return the latest outages that have ended and touch the period, of jobs that did not run for lack of a node:
         their skipped fires are not among the failures."""
         found = (
@@ -141,7 +141,7 @@ class Troubles:
             and outage.problem is Problem.MISSED
             and outage.ended >= period.since
             and outage.since <= period.until
-            and sight.sees(name)
+            and visibility.sees(name)
         )
         return dict(heapq.nlargest(SHOWN, found, key=lambda one: one[1].last))
 
@@ -196,12 +196,12 @@ class PeriodShape(msgspec.Struct, frozen=True):
 
 
 class PeriodRoutes:
-    def __init__(self, context: Context, last_days: PerSight[LastDay]) -> None:
+    def __init__(self, context: Context, last_days: PerVisibility[LastDay]) -> None:
         self._context = context
         self._now = context.services.now
         self._counter = PeriodCounter(context.services.history, context.executions, last_days)
         self._troubles = Troubles(context)
-        self._answers: dict[tuple[Period, Sight | None], tuple[float, asyncio.Task[PeriodShape]]] = {}
+        self._answers: dict[tuple[Period, Visibility | None], tuple[float, asyncio.Task[PeriodShape]]] = {}
         """The latest answers, and until when (loop time) they are good. All who see everything share one, under
         None."""
 
@@ -210,18 +210,18 @@ class PeriodRoutes:
 
     @needs(Need.VIEW)
     async def get(self, request: web.Request) -> web.Response:
-        period, sight = self._period(request), self._context.sight(request)
-        wanted = period, None if sight.unlimited and sight.all_output else sight
+        period, visibility = self._period(request), self._context.visibility(request)
+        wanted = period, None if visibility.unlimited and visibility.all_output else visibility
         now = asyncio.get_running_loop().time()
         self._answers = {asked: kept for asked, kept in self._answers.items() if kept[0] > now}
         if wanted not in self._answers:
-            self._answers[wanted] = now + SHARED, asyncio.create_task(self._look(period, sight))
+            self._answers[wanted] = now + SHARED, asyncio.create_task(self._look(period, visibility))
         return answer(request, await asyncio.shield(self._answers[wanted][1]))
 
-    async def _look(self, period: Period, sight: Sight) -> PeriodShape:
-        buckets, delays_known = await self._counter.count(period, sight)
-        broken_count, broken = await self._troubles.broken(period, sight)
-        recovered, failures_known = await self._troubles.recovered(period, sight)
+    async def _look(self, period: Period, visibility: Visibility) -> PeriodShape:
+        buckets, delays_known = await self._counter.count(period, visibility)
+        broken_count, broken = await self._troubles.broken(period, visibility)
+        recovered, failures_known = await self._troubles.recovered(period, visibility)
         return PeriodShape(
             complete=delays_known and failures_known,
             since=rfc3339(period.since),

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
-from dkronpy.api.access import PerSight, Sight
+from dkronpy.api.access import PerVisibility, Visibility
 from dkronpy.api.execution_reader import ExecutionReader
 from dkronpy.api.last_day import MINUTE, LastDay
 from dkronpy.history.contract import History, Query
@@ -76,14 +76,14 @@ class Counts(msgspec.Struct, frozen=True):
 class PeriodCounter:
     """Counts what the history holds. Its method may raise HistoryError."""
 
-    def __init__(self, history: History, reader: ExecutionReader, last_days: PerSight[LastDay]) -> None:
+    def __init__(self, history: History, reader: ExecutionReader, last_days: PerVisibility[LastDay]) -> None:
         self._history = history
         self._reader = reader
         self._last_days = last_days
 
-    async def count(self, period: Period, sight: Sight) -> tuple[Counts, bool]:
+    async def count(self, period: Period, visibility: Visibility) -> tuple[Counts, bool]:
         """Return the counts for the jobs that somebody may see, and whether all start delays are known."""
-        last_day, jobs = self._last_days.of(sight), sight.names
+        last_day, jobs = self._last_days.of(visibility), visibility.names
         await asyncio.shield(last_day.ready())
         step, buckets = period.buckets()
         columns: dict[str, Any] = {

@@ -121,7 +121,7 @@ class TriggerRoutes:
     @needs(Need.VIEW)
     async def of_all(self, request: web.Request) -> web.Response:
         """Return all triggers whose runs have not started, the earliest first."""
-        return self._list(request, self._context.sight(request).jobs)
+        return self._list(request, self._context.visibility(request).jobs)
 
     @needs(Need.VIEW)
     async def of_job(self, request: web.Request) -> web.Response:

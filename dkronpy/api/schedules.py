@@ -12,7 +12,7 @@ from typing import Any, Final
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.access import Sight, needs
+from dkronpy.api.access import Visibility, needs
 from dkronpy.api.answers import FieldError, answer, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.definitions import timing
@@ -142,12 +142,12 @@ _PATIENCE: Final = 1 * SECOND
 
 
 class NextFires:
-    """The next fires of the jobs that `sight` shows; None: of all jobs."""
+    """The next fires of the jobs that `visibility` shows; None: of all jobs."""
 
-    def __init__(self, mirror: Mirror, job_json: JobJson, sight: Sight | None) -> None:
+    def __init__(self, mirror: Mirror, job_json: JobJson, visibility: Visibility | None) -> None:
         self._mirror = mirror
         self._job_json = job_json
-        self._sight = sight
+        self._visibility = visibility
         self._fires: list[tuple[int, str]] = []
         """As of `_at`."""
         self._at = 0
@@ -174,7 +174,11 @@ class NextFires:
 
     def soonest(self) -> list[tuple[int, str]]:
         """Return the last result as (time in ns, job)."""
-        return self._fires if self._sight is None else [fire for fire in self._fires if self._sight.sees(fire[1])]
+        return (
+            self._fires
+            if self._visibility is None
+            else [fire for fire in self._fires if self._visibility.sees(fire[1])]
+        )
 
     def lag(self, now: int) -> int:
         """Return how long (ns) the oldest known fire has been due without being decided."""
@@ -189,8 +193,8 @@ class NextFires:
 
     async def _find(self, version: int, now: int) -> None:
         fires = await self._job_json.upcoming()
-        if self._sight is not None:
-            jobs = self._sight.jobs
+        if self._visibility is not None:
+            jobs = self._visibility.jobs
             fires = [fire for fire in fires if fire[1] in jobs]
         self._fires = heapq.nsmallest(SHOWN, fires)
         self._version, self._at = version, now
@@ -295,6 +299,6 @@ class ZoneRoutes:
     @needs(Need.VIEW)
     async def get(self, request: web.Request) -> web.Response:
         """Return the time zone of each job that has one of its own. All others have the server's."""
-        jobs = self._context.sight(request).jobs
+        jobs = self._context.visibility(request).jobs
         zones = {name: held.value.timezone for name, held in jobs.items() if held.value.timezone}
         return answer(request, zones)

@@ -91,11 +91,11 @@ class SecretRoutes:
         name = request.match_info["secret"]
         old = None
         if name in self._context.usable_secrets(request):
-            old = await self._secrets.delete(name, by=by(request), sees=self._context.sight(request).sees)
+            old = await self._secrets.delete(name, by=by(request), sees=self._context.visibility(request).sees)
         if old is None:
             raise Problem(404, no_secret(name))
         return answer(request, self._shape(request, name, old, ()))
 
     def _shape(self, request: web.Request, name: str, record: SecretRecord, users: Sequence[str]) -> SecretShape:
-        jobs = tuple(filter(self._context.sight(request).sees, users))
+        jobs = tuple(filter(self._context.visibility(request).sees, users))
         return SecretShape(name, record.description, time_or_null(record.since), record.by, jobs)

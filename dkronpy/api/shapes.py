@@ -7,8 +7,8 @@ from typing import Any, Final
 
 import msgspec
 
-from dkronpy.catalog.mirror import Held
-from dkronpy.history.contract import Output
+from dkronpy.catalog.mirror import Versioned
+from dkronpy.history.contract import StoredOutput
 from dkronpy.model.document import written_fields
 from dkronpy.model.execution import Execution, Origin, ParentRun, State
 from dkronpy.model.job import Job, JobState
@@ -135,7 +135,7 @@ class ExecutionShape(msgspec.Struct, frozen=True, gc=False):
     recovered: bool | msgspec.UnsetType = msgspec.UNSET
 
 
-def execution_shape(execution: Execution, output: Output | None, *, with_output: bool = True) -> ExecutionShape:
+def execution_shape(execution: Execution, output: StoredOutput | None, *, with_output: bool = True) -> ExecutionShape:
     """Return an execution. `output` is the part of the output to include; None if nothing is stored."""
     origin = execution.origin or _NO_ORIGIN
     return ExecutionShape(
@@ -188,7 +188,7 @@ def without_output(shape: ExecutionShape) -> ExecutionShape:
     return msgspec.structs.replace(shape, output_sha256="", return_data=None)
 
 
-def text_of(output: Output) -> str:
+def text_of(output: StoredOutput) -> str:
     """Return output as text. Invalid UTF-8 becomes U+FFFD. If the output begins in the middle of a character, the rest
     of that character is dropped."""
     data = output.data
@@ -226,7 +226,7 @@ class DrainShape(msgspec.Struct, frozen=True, gc=False):
     by: str
 
 
-def member_shape(member: Member, drain: Held[Drain] | None) -> MemberShape:
+def member_shape(member: Member, drain: Versioned[Drain] | None) -> MemberShape:
     return MemberShape(
         id=member.name,
         Name=member.name,

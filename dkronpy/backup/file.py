@@ -83,7 +83,7 @@ _encode: Final = msgspec.json.Encoder().encode
 _decode: Final = msgspec.json.Decoder(Line).decode
 
 
-class Writer:
+class BackupWriter:
     """Writes a backup to a temporary file and moves it to `path` when complete. Only its owner can read it, because
     jobs may contain secrets. Raises BackupError."""
 

@@ -13,8 +13,8 @@ import msgspec
 from dkronpy.backup.file import BackupError, Counted, Piece, Run, Value, read
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.election.claims import LEASE
-from dkronpy.history.contract import ActQuery, History, Query
-from dkronpy.model.activity import Act
+from dkronpy.history.contract import AuditQuery, History, Query
+from dkronpy.model.activity import AuditEntry
 from dkronpy.model.execution import Execution, OutputChunk
 from dkronpy.model.figures import JobFigures
 from dkronpy.model.records import Epoch
@@ -68,7 +68,7 @@ def _moves(value: Value, history: History, keys: Keys) -> bool:
 
 async def _write_acts(path: Path, history: History, keys: Keys) -> int:
     """Write the acts to the history, and return their number."""
-    done, acts = 0, dict[str, Act]()
+    done, acts = 0, dict[str, AuditEntry]()
     for line in read(path):
         if isinstance(line, Value) and _moves(line, history, keys):
             acts[keys.split(keys.root + line.key)[1]] = keys.act.decode(line.value)
@@ -79,7 +79,7 @@ async def _write_acts(path: Path, history: History, keys: Keys) -> int:
     return done
 
 
-async def _flush(acts: dict[str, Act], history: History) -> None:
+async def _flush(acts: dict[str, AuditEntry], history: History) -> None:
     if acts and history.acts is not None:
         await history.acts.write(acts)
     acts.clear()
@@ -114,7 +114,7 @@ async def _make_empty(store: Store, history: History, keys: Keys, *, overwrite: 
         if not overwrite:
             raise BackupError("the history is not empty: name another one, or use --overwrite")
         await history.delete(found[0].job, until=_FOREVER)
-    while history.acts is not None and await history.acts.newest(ActQuery(), 1):
+    while history.acts is not None and await history.acts.newest(AuditQuery(), 1):
         if not overwrite:
             raise BackupError("the history is not empty: name another one, or use --overwrite")
         await history.acts.prune(_AFTER_ALL)

@@ -15,7 +15,7 @@ import msgspec
 from dkronpy import __version__
 from dkronpy.backup.file import FORMAT, Counted, Header, Line, Piece, Run, Value
 from dkronpy.catalog.keys import Keys, encode
-from dkronpy.history.contract import ActQuery, History, Query
+from dkronpy.history.contract import AuditQuery, History, Query
 from dkronpy.model.execution import Execution, OutputChunk, Trigger
 from dkronpy.model.figures import JobFigures
 from dkronpy.model.job import Job, JobState, last_of
@@ -83,13 +83,13 @@ async def take(
 
 async def _write_acts(history: History, keys: Keys, values: Collection[str], write: Callable[[Line], None]) -> int:
     """Write the acts that have moved to the history as if they were still in the store."""
-    lines, query = 0, ActQuery()
+    lines, query = 0, AuditQuery()
     while history.acts is not None and (found := await history.acts.newest(query, PAGE)):
         for id, act in found:
             if (key := keys.act(id)[len(keys.root) :]) not in values:
                 write(Value(key, encode(act)))
                 lines += 1
-        query = ActQuery(before=found[-1][0])
+        query = AuditQuery(before=found[-1][0])
     return lines
 
 

@@ -15,7 +15,7 @@ from dkronpy.catalog.keys import Keys, RecordKind, encode
 from dkronpy.catalog.mirror import Change, Mirror
 from dkronpy.catalog.writing import HasDependents, JobError, NameTaken, Writer, guard
 from dkronpy.model.access import BUILT_IN, Role
-from dkronpy.model.activity import Action, Kind
+from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.credentials import TokenRecord, WebSession, digest_of, new_token
 from dkronpy.model.units import SECOND, parse_duration
 from dkronpy.store.contract import Delete, Guard, Operation, Put, Store, StoreError
@@ -90,7 +90,7 @@ class Roles(Writer):
             return new if old is None or old.document() != new.document() else old
 
         return await self._update(
-            self._keys.role, role.name, make, lambda old, new: self._edit(by, Kind.ROLE, role.name, old, new)
+            self._keys.role, role.name, make, lambda old, new: self._edit(by, ObjectKind.ROLE, role.name, old, new)
         )
 
     async def delete(self, name: str, *, by: str) -> Role | None:
@@ -105,7 +105,7 @@ class Roles(Writer):
                 )
 
         old, _ = await self._update(
-            self._keys.role, name, make, lambda old, _: self._edit(by, Kind.ROLE, name, old, None)
+            self._keys.role, name, make, lambda old, _: self._edit(by, ObjectKind.ROLE, name, old, None)
         )
         return old
 
@@ -158,7 +158,7 @@ class Tokens(Writer):
             granted = [guard(self._keys.role(role), self._mirror.roles.get(role)) for role in record.roles]
             guards = [guard(key, held), *granted]
             operations: list[Operation] = [Put(key, encode(record))]
-            operations.append(self._act(by, Action.CREATED, Kind.TOKEN, name, detail=", ".join(record.roles)))
+            operations.append(self._act(by, Action.CREATED, ObjectKind.TOKEN, name, detail=", ".join(record.roles)))
             for old in self._forgotten(now, name):
                 guards.append(guard(self._keys.token(old), self._mirror.tokens[old]))
                 operations.append(Delete(self._keys.token(old)))
@@ -188,7 +188,7 @@ class Tokens(Writer):
             return old if old is None or old.revoked else replace(old, revoked=self._now())
 
         old, _ = await self._update(
-            self._keys.token, name, make, lambda _old, _new: self._act(by, Action.DELETED, Kind.TOKEN, name)
+            self._keys.token, name, make, lambda _old, _new: self._act(by, Action.DELETED, ObjectKind.TOKEN, name)
         )
         return None if old is None or old.revoked else old
 
@@ -224,7 +224,7 @@ class Sessions(Writer):
         old = [id for id, held in self._mirror.sessions.items() if held.value.expires <= now][:_SESSIONS_SWEPT]
         operations: list[Operation] = [Put(key, encode(session))]
         operations += [Delete(self._keys.session(id)) for id in old]
-        operations.append(self._act(session.name, Action.SIGNED_IN, Kind.SESSION, session.name))
+        operations.append(self._act(session.name, Action.SIGNED_IN, ObjectKind.SESSION, session.name))
         await self._commit([Guard(key, 0)], operations)
         return cookie
 
@@ -239,7 +239,7 @@ class Sessions(Writer):
         return old
 
     def _ended(self, by: str, name: str) -> Put:
-        return self._act(by, Action.SIGNED_OUT if by == name else Action.ENDED, Kind.SESSION, name)
+        return self._act(by, Action.SIGNED_OUT if by == name else Action.ENDED, ObjectKind.SESSION, name)
 
     async def end_at_provider(self, issuer: str, subject: str, provider_session: str, *, by: str) -> int:
         """End the sessions that began with this sign-in at the provider, or without `provider_session`, all of this

@@ -7,7 +7,7 @@ from typing import Final
 
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.writing import HasDependents, Writer
-from dkronpy.model.activity import Kind
+from dkronpy.model.activity import ObjectKind
 from dkronpy.model.calendar import Calendar, CalendarRecord, CalendarRevision
 
 KEPT_REVISIONS: Final = 7 * 86_400_000_000_000
@@ -30,7 +30,10 @@ class Calendars(Writer):
             return _with(() if old is None else old.revisions, calendar, self._now(), by)
 
         await self._update(
-            self._keys.calendar, name, make, lambda old, _: self._edit(by, Kind.CALENDAR, name, _newest(old), calendar)
+            self._keys.calendar,
+            name,
+            make,
+            lambda old, _: self._edit(by, ObjectKind.CALENDAR, name, _newest(old), calendar),
         )
 
 

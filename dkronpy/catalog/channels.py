@@ -9,7 +9,7 @@ import msgspec
 
 from dkronpy.catalog.secrets import NOT_SEALED, OLD_KEY, NoKey, SealedWriter, Unusable
 from dkronpy.catalog.writing import HasDependents
-from dkronpy.model.activity import Kind
+from dkronpy.model.activity import ObjectKind
 from dkronpy.model.channel import Channel, ChannelRecord, notifier_problems
 from dkronpy.model.channel_secrets import (
     Secrets,
@@ -28,7 +28,7 @@ NOT_OPENED: Final = f"is encrypted with a key that this server does not have: en
 _decode = msgspec.json.Decoder(Secrets).decode
 
 
-class Change(NamedTuple):
+class ChannelChange(NamedTuple):
     """What a write does. `old` is None for a new channel. `secrets` names the secrets that differ."""
 
     old: ChannelRecord | None
@@ -67,10 +67,10 @@ class Channels(SealedWriter):
         by: str,
         check: Callable[[Channel], None] = lambda _: None,
         dry_run: bool = False,
-    ) -> Change:
+    ) -> ChannelChange:
         """Create or replace a channel with what a user wrote. Stored secrets that `data` omits are kept, but only for
         the server that they were given for. With `dry_run`, write nothing. Raises SpecError, as `check` may do."""
-        change: Change | None = None
+        change: ChannelChange | None = None
 
         def make(old: ChannelRecord | None) -> ChannelRecord:
             nonlocal change
@@ -86,7 +86,12 @@ class Channels(SealedWriter):
                 name,
                 make,
                 lambda old, new: self._edit(
-                    by, Kind.CHANNEL, name, old and old.channel, new.channel, change.secrets if old and change else ()
+                    by,
+                    ObjectKind.CHANNEL,
+                    name,
+                    old and old.channel,
+                    new.channel,
+                    change.secrets if old and change else (),
                 ),
             )
         assert change is not None, "make was called"
@@ -99,7 +104,7 @@ class Channels(SealedWriter):
         old: ChannelRecord | None,
         by: str,
         check: Callable[[Channel], None],
-    ) -> Change:
+    ) -> ChannelChange:
         try:
             stored = self._secrets(name, old)
         except NoKey:
@@ -117,7 +122,7 @@ class Channels(SealedWriter):
                 fix = "enter it again, or leave it empty"
                 raise SpecError([(field, f"was given for {where}: {fix}") for field in bound])
         if old is not None and (public, secrets) == (old.channel, stored):
-            return Change(old, old, ())
+            return ChannelChange(old, old, ())
         sealed = ""
         if secrets:
             try:
@@ -125,7 +130,7 @@ class Channels(SealedWriter):
             except NoKey:
                 raise SpecError([(field, NOT_SEALED) for field in secrets]) from None
         record = ChannelRecord(public, sealed, self._now(), by, tuple(secrets))
-        return Change(old, record, tuple(f for f in {**stored, **secrets} if stored.get(f) != secrets.get(f)))
+        return ChannelChange(old, record, tuple(f for f in {**stored, **secrets} if stored.get(f) != secrets.get(f)))
 
     async def delete(self, name: str, *, by: str) -> ChannelRecord | None:
         """Delete a channel and return it as it was; None if there is none. Raises HasDependents if jobs name it."""
@@ -137,7 +142,7 @@ class Channels(SealedWriter):
                 raise HasDependents("notify.to", f"jobs name channel {name!r}: {', '.join(users[:10])}{more}")
 
         old, _ = await self._update(
-            self._keys.channel, name, check, lambda old, _: self._edit(by, Kind.CHANNEL, name, old, None)
+            self._keys.channel, name, check, lambda old, _: self._edit(by, ObjectKind.CHANNEL, name, old, None)
         )
         return old
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dkronpy.catalog.writing import Owned, Writer, is_owned
-from dkronpy.model.activity import Kind
+from dkronpy.model.activity import ObjectKind
 from dkronpy.model.records import ConcurrencyGroup
 
 
@@ -29,7 +29,7 @@ class ConcurrencyGroups(Writer):
             return ConcurrencyGroup(places, description, self._now(), by, source, removed_from)
 
         old, _ = await self._update(
-            self._keys.concurrency_group, name, make, lambda old, new: self._edit(by, Kind.GROUP, name, old, new)
+            self._keys.concurrency_group, name, make, lambda old, new: self._edit(by, ObjectKind.GROUP, name, old, new)
         )
         return old is None
 
@@ -39,7 +39,7 @@ class ConcurrencyGroups(Writer):
             self._keys.concurrency_group,
             name,
             lambda old: _check(name, old, source, take),
-            lambda old, _: self._edit(by, Kind.GROUP, name, old, None),
+            lambda old, _: self._edit(by, ObjectKind.GROUP, name, old, None),
         )
         return old is not None
 

@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 
 from dkronpy.catalog.writing import Writer
-from dkronpy.model.activity import Action, Kind
+from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.notification import Alarm
 from dkronpy.model.options import Description
 from dkronpy.model.records import ClusterSettings, Drain, Pause, SourceRecord
@@ -23,7 +23,7 @@ class Controls(Writer):
             self._keys.pause,
             None,
             lambda old: old if old and old.holds else Pause(self._now(), 0, reason, by),
-            lambda _, __: self._act(by, Action.PAUSED, Kind.SCHEDULING, detail=reason),
+            lambda _, __: self._act(by, Action.PAUSED, ObjectKind.SCHEDULING, detail=reason),
         )
         return pause
 
@@ -33,7 +33,7 @@ class Controls(Writer):
             self._keys.pause,
             None,
             lambda old: msgspec.structs.replace(old, until=self._now()) if old and old.holds else old,
-            lambda _, __: self._act(by, Action.RESUMED, Kind.SCHEDULING),
+            lambda _, __: self._act(by, Action.RESUMED, ObjectKind.SCHEDULING),
         )
         return pause or Pause(0, 0)
 
@@ -43,7 +43,7 @@ class Controls(Writer):
             self._keys.settings,
             None,
             lambda old: old if old and old.env == env else ClusterSettings(env, self._now(), by),
-            lambda old, _: self._act(by, Action.CHANGED, Kind.SETTINGS, detail=_changed(old, env)),
+            lambda old, _: self._act(by, Action.CHANGED, ObjectKind.SETTINGS, detail=_changed(old, env)),
         )
         return settings
 
@@ -53,14 +53,14 @@ class Controls(Writer):
             self._keys.drain,
             node,
             lambda old: old or Drain(self._now(), by),
-            lambda _, __: self._act(by, Action.DRAINED, Kind.NODE, node),
+            lambda _, __: self._act(by, Action.DRAINED, ObjectKind.NODE, node),
         )
         return drain
 
     async def undrain(self, node: str, *, by: str) -> bool:
         """Let tags pick a node again. Return whether it was drained."""
         drain, _ = await self._update(
-            self._keys.drain, node, lambda _: None, lambda _, __: self._act(by, Action.UNDRAINED, Kind.NODE, node)
+            self._keys.drain, node, lambda _: None, lambda _, __: self._act(by, Action.UNDRAINED, ObjectKind.NODE, node)
         )
         return drain is not None
 

@@ -11,11 +11,11 @@ from typing import Final
 import msgspec
 
 from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.mirror import Change, Held, Mirror
+from dkronpy.catalog.mirror import Change, Mirror, Versioned
 from dkronpy.catalog.output_feed import OutputFeed
 from dkronpy.catalog.writing import JobError, JobNotFound, RunsHere, Writer, guard
 from dkronpy.history.contract import History, HistoryError, Query
-from dkronpy.model.activity import Action, Kind
+from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.execution import Execution, OutputChunk, Reason, State, Trigger
 from dkronpy.model.external_runs import HostReport, Ping, PingKey
 from dkronpy.model.fields import MAX_TEXT
@@ -25,7 +25,7 @@ from dkronpy.model.requests import RunSpec
 from dkronpy.model.units import SECOND
 from dkronpy.planning.board import KEPT
 from dkronpy.planning.clock_correction import TOLERANCE
-from dkronpy.planning.elsewhere import ended, most_early
+from dkronpy.planning.external_runs import ended, most_early
 from dkronpy.planning.fires import readable_schedule
 from dkronpy.planning.results import MAX_ERROR, finished
 from dkronpy.store.contract import Operation, Put, Store
@@ -111,7 +111,7 @@ class Records(Writer):
             if key[3] or await self._confirm(self._keys.host_report(name, id), held):
                 return key
 
-    def _held(self, name: str, id: str) -> Held[HostReport] | None:
+    def _held(self, name: str, id: str) -> Versioned[HostReport] | None:
         """Return what is known of a run. Raises JobNotFound."""
         if name not in self._mirror.jobs:
             raise JobNotFound(name)
@@ -243,7 +243,7 @@ class Pings(Writer):
             self._keys.ping,
             name,
             make,
-            lambda old, _: self._act(by, Action.CREATED if old is None else Action.CHANGED, Kind.PING, name),
+            lambda old, _: self._act(by, Action.CREATED if old is None else Action.CHANGED, ObjectKind.PING, name),
         )
         return made.key
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
-from dkronpy.catalog.mirror import Change, Held, Mirror
+from dkronpy.catalog.mirror import Change, Mirror, Versioned
 from dkronpy.history.rules import deleted
 from dkronpy.model.execution import Execution
 from dkronpy.model.job import Hash, Job, JobState
@@ -17,7 +17,7 @@ from dkronpy.model.names import is_made_from, name_for
 # stays in the job's `hash_id`. The job's runs still see it as JOB_NAME, and scripts pass it on.
 
 
-def find_job(mirror: Mirror, name: str) -> Held[Job] | None:
+def find_job(mirror: Mirror, name: str) -> Versioned[Job] | None:
     """Return the job with this name, or else the one that had it in another system.
 
     Other jobs can have the same `hash_id`, such as copies, and jobs that share the times of another one. So only a job

@@ -10,20 +10,20 @@ import msgspec
 
 from dkronpy.catalog.job_names import other_name, state_of
 from dkronpy.catalog.keys import encode
-from dkronpy.catalog.mirror import Held, Mirror
+from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.writing import (
     EditConflict,
     HasDependents,
+    IsExternal,
     JobError,
     JobNotFound,
     Owned,
     ParentNotFound,
-    RunsElsewhere,
     Writer,
     guard,
     is_owned,
 )
-from dkronpy.model.activity import Action, Kind, changed_fields
+from dkronpy.model.activity import Action, ObjectKind, changed_fields
 from dkronpy.model.dependency import LoopError, ancestors
 from dkronpy.model.execution import Trigger
 from dkronpy.model.figures import Figures
@@ -43,7 +43,7 @@ MAX_DEPENDENTS = 500
 class Written:
     """The outcome of a write: the job as it is now, whether it is new, and the group of the requested run."""
 
-    job: Held[Job]
+    job: Versioned[Job]
     created: bool
     group: int | None = None
 
@@ -138,13 +138,13 @@ class Jobs(Writer):
             group = None
             if run:
                 if job.external:
-                    raise RunsElsewhere(name)
+                    raise IsExternal(name)
                 group = self._free_group(name, now)
                 guards.append(Guard(keys.trigger(name, group), 0))
                 trigger = TriggerRecord(now, Trigger.CREATE, by, asked=since)
                 operations += [
                     Put(keys.trigger(name, group), encode(trigger)),
-                    self._act(by, Action.RAN, Kind.RUN, name, run=str(group)),
+                    self._act(by, Action.RAN, ObjectKind.RUN, name, run=str(group)),
                 ]
             if not operations:
                 assert held is not None, "a new job always has operations"
@@ -155,17 +155,17 @@ class Jobs(Writer):
             if revision is None:
                 continue
             if changed:
-                held = Held(job, revision)
+                held = Versioned(job, revision)
             assert held is not None, "an unchanged job was held before"
             return Written(held, old is None, group)
 
     def _written(self, by: str, old: Job | None, new: Job, *, restored: bool) -> Put:
         """Record the act of writing a job."""
         if restored:
-            return self._act(by, Action.RESTORED, Kind.JOB, new.name)
+            return self._act(by, Action.RESTORED, ObjectKind.JOB, new.name)
         if old is not None and changed_fields(old, new) == ("disabled",):
-            return self._act(by, Action.DISABLED if new.disabled else Action.ENABLED, Kind.JOB, new.name)
-        return self._edit(by, Kind.JOB, new.name, old, new)
+            return self._act(by, Action.DISABLED if new.disabled else Action.ENABLED, ObjectKind.JOB, new.name)
+        return self._edit(by, ObjectKind.JOB, new.name, old, new)
 
     def _missing_counts(self, old: Job | None, name: str, backup: JobState) -> JobState | None:
         """Return the counters of a backup if the leader has to add them to the job's state; None if it has them."""
@@ -181,7 +181,7 @@ class Jobs(Writer):
         source: str = "",
         take: bool = False,
         sees: Callable[[str], bool] = lambda _: True,
-    ) -> Held[Job]:
+    ) -> Versioned[Job]:
         """Delete a job. Its runs in flight continue, and its history is deleted once they have ended.
 
         A job that comes from a directory is deleted only with that directory as `source`, or with `take`. Raises
@@ -211,7 +211,7 @@ class Jobs(Writer):
             operations = [
                 Delete(keys.job(name)),
                 Put(keys.edit(name, since), encode(Edit(since, by))),
-                self._edit(by, Kind.JOB, name, held.value, None),
+                self._edit(by, ObjectKind.JOB, name, held.value, None),
             ]
             if name in self._mirror.backfills:
                 operations.append(Delete(keys.backfill(name)))
@@ -282,6 +282,6 @@ def _ancestors(mirror: Mirror, job: Job) -> list[str]:
     return [name for name in ancestors(job.name, parents) if name in jobs]
 
 
-def _check_expected(held: Held[Job] | None, expect: int | None) -> None:
+def _check_expected(held: Versioned[Job] | None, expect: int | None) -> None:
     if expect is not None and expect != (0 if held is None else held.revision):
         raise EditConflict("", "the job has changed since it was read: read it again (the ETag names its revision)")

@@ -9,7 +9,7 @@ from urllib.parse import quote, unquote
 import msgspec
 
 from dkronpy.model.access import Role
-from dkronpy.model.activity import Act
+from dkronpy.model.activity import AuditEntry
 from dkronpy.model.calendar import CalendarRecord
 from dkronpy.model.channel import ChannelRecord
 from dkronpy.model.credentials import Link, LinkSecret, SecretRecord, TokenRecord, WebSession
@@ -192,7 +192,7 @@ class Keys:
         self.executor = Named(root, "executors", Description)
         self.notification = Named(root, "notifications", Notification)
         self.alarm = Quoted(root, "alarms", Alarm)
-        self.act = Named(root, "activity", Act)
+        self.act = Named(root, "activity", AuditEntry)
         self.epoch = Single(root, "leader/epoch", Epoch)
         self.edit = Numbered(root, "edits", Edit, mirrored=False)
         self.lease = Single(root, "lease", Lease, mirrored=False)

@@ -10,10 +10,10 @@ from typing import Final
 import msgspec
 
 from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.mirror import Held, Mirror
+from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.requests import Requests
 from dkronpy.catalog.writing import JobError, JobNotFound, Writer, guard
-from dkronpy.model.activity import Action, Kind
+from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.credentials import Link, LinkSecret, is_signed, signature
 from dkronpy.model.execution import Trigger
 from dkronpy.model.job import Job
@@ -44,7 +44,7 @@ class Links(Writer):
         super().__init__(store, mirror, keys, now)
         self._requests = requests
 
-    def of(self, job: str) -> dict[str, Held[Link]]:
+    def of(self, job: str) -> dict[str, Versioned[Link]]:
         """Return the job's links by id, without those of an earlier job of the same name."""
         found = self._mirror.links.get(job, {})
         return {id: link for id, link in found.items() if self._is_current(job, link.value)}
@@ -73,7 +73,7 @@ class Links(Writer):
             key = self._keys.link(job, id)
             operations: list[Operation] = [Put(key, encode(link))]
             operations += [Delete(self._keys.link(job, other)) for other in old]
-            operations.append(self._act(by, Action.CREATED, Kind.LINK, job, detail=spec.description))
+            operations.append(self._act(by, Action.CREATED, ObjectKind.LINK, job, detail=spec.description))
             if await self._commit([guard(self._keys.job(job), held), Guard(key, 0)], operations) is not None:
                 return id, link, f"{id}.{signature(secret, job, id, link)}"
 
@@ -83,7 +83,7 @@ class Links(Writer):
             self._keys.link,
             (job, id),
             lambda old: None if old is None or self._is_current(job, old) else old,
-            lambda old, _: self._act(by, Action.DELETED, Kind.LINK, job, detail=old.description if old else ""),
+            lambda old, _: self._act(by, Action.DELETED, ObjectKind.LINK, job, detail=old.description if old else ""),
         )
         return old if new is None else None
 
@@ -110,7 +110,7 @@ class Links(Writer):
             if group is not None:
                 return group
 
-    def _checked(self, job: str, token: str) -> tuple[str, Held[Link]]:
+    def _checked(self, job: str, token: str) -> tuple[str, Versioned[Link]]:
         id, _, signed = token.partition(".")
         held, secret = self.of(job).get(id), self._mirror.link_secret
         if held is None or secret is None or not is_signed(secret.value, job, id, held.value, signed):

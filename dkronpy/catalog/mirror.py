@@ -36,7 +36,7 @@ EMPTY: Final = (
 )
 
 
-class Held(msgspec.Struct, Generic[Record], frozen=True, gc=False):
+class Versioned(msgspec.Struct, Generic[Record], frozen=True, gc=False):
     """A record and the store's revision of it."""
 
     value: Record
@@ -76,7 +76,9 @@ class Mirror:
     def __init__(self, store: Store, keys: Keys) -> None:
         self._store = store
         self.keys = keys
-        self._tables: dict[str, dict[Any, Held[Any]]] = {kind.name: {} for kind in keys.kinds.values() if kind.mirrored}
+        self._tables: dict[str, dict[Any, Versioned[Any]]] = {
+            kind.name: {} for kind in keys.kinds.values() if kind.mirrored
+        }
         self.jobs = self._table(keys.job)
         self.states = self._table(keys.state)
         self.run_records = self._table(keys.run)
@@ -115,7 +117,7 @@ class Mirror:
         """By id. Ids sort by the time of the act."""
 
         # Derived from the records above.
-        self.executions: dict[str, dict[Key, Held[Execution]]] = {}
+        self.executions: dict[str, dict[Key, Versioned[Execution]]] = {}
         """The executions of the runs that are still in the store, by job."""
         self.dependents: dict[str, set[str]] = {}
         """Names of the jobs that have this job as a parent."""
@@ -125,7 +127,7 @@ class Mirror:
         """Names of the jobs that have this processor."""
         self.outages: set[str] = set()
         """Names of the jobs that are in an outage."""
-        self.links: dict[str, dict[str, Held[Link]]] = {}
+        self.links: dict[str, dict[str, Versioned[Link]]] = {}
         """Signed links, by job and id."""
 
         self.revision = 0
@@ -147,31 +149,31 @@ class Mirror:
         self._listeners: list[Listener] = []
         self._waiters: list[tuple[int, asyncio.Future[None]]] = []
 
-    def _table(self, kind: RecordKind[Id, Record]) -> dict[Id, Held[Record]]:
+    def _table(self, kind: RecordKind[Id, Record]) -> dict[Id, Versioned[Record]]:
         return self._tables[kind.name]
 
-    def get(self, kind: RecordKind[Id, Record], id: Id) -> Held[Record] | None:
+    def get(self, kind: RecordKind[Id, Record], id: Id) -> Versioned[Record] | None:
         """Return a record of any kind that is mirrored."""
         return self._tables[kind.name].get(id)
 
     @property
-    def cursor(self) -> Held[Cursor] | None:
+    def cursor(self) -> Versioned[Cursor] | None:
         return self.get(self.keys.cursor, None)
 
     @property
-    def pause(self) -> Held[Pause] | None:
+    def pause(self) -> Versioned[Pause] | None:
         return self.get(self.keys.pause, None)
 
     @property
-    def settings(self) -> Held[ClusterSettings] | None:
+    def settings(self) -> Versioned[ClusterSettings] | None:
         return self.get(self.keys.settings, None)
 
     @property
-    def link_secret(self) -> Held[LinkSecret] | None:
+    def link_secret(self) -> Versioned[LinkSecret] | None:
         return self.get(self.keys.link_secret, None)
 
     @property
-    def epoch(self) -> Held[Epoch] | None:
+    def epoch(self) -> Versioned[Epoch] | None:
         return self.get(self.keys.epoch, None)
 
     @property
@@ -324,7 +326,7 @@ class Mirror:
             if kind is self.keys.edit and record is not None and record.job is None:
                 self.deleted = max(self.deleted, record.since)
             return () if record is None else (Change(kind_name, name, rest, None, record),)
-        held = None if record is None else Held(record, event.revision)
+        held = None if record is None else Versioned(record, event.revision)
         old = _replace(self._tables[kind_name], kind.id(name, rest), held)
         if kind is self.keys.run:
             return self._set_executions(name, old, held)
@@ -345,14 +347,16 @@ class Mirror:
             return ()
         return (Change(kind_name, name, rest, None if old is None else old.value, record),)
 
-    def _set_executions(self, job: str, before: Held[RunRecord] | None, after: Held[RunRecord] | None) -> list[Change]:
+    def _set_executions(
+        self, job: str, before: Versioned[RunRecord] | None, after: Versioned[RunRecord] | None
+    ) -> list[Change]:
         """Replace the executions of one run. Return a change for each execution that differs."""
         held = self.executions.setdefault(job, {})
         old = {} if before is None else {(key := e.key): held.pop(key).value for e in before.value.executions}
         new = {} if after is None else {execution.key: execution for execution in after.value.unpacked()}
         if after is not None:
             for key, execution in new.items():
-                held[key] = Held(execution, after.revision)
+                held[key] = Versioned(execution, after.revision)
         if not held:
             del self.executions[job]
         pairs = [(key, old.get(key), new.get(key)) for key in {**old, **new}]
@@ -381,13 +385,13 @@ def _index(index: dict[str, set[str]], job: str, before: set[str], after: set[st
         index.setdefault(key, set()).add(job)
 
 
-def _same(old: Held[Any], new: Held[Any]) -> bool:
+def _same(old: Versioned[Any], new: Versioned[Any]) -> bool:
     """Compare the values too: after the store was restored to an older state, a revision may come again with another
     value."""
     return old.revision == new.revision and old.value == new.value
 
 
-def _replace(table: dict[Id, Held[Record]], id: Id, held: Held[Record] | None) -> Held[Record] | None:
+def _replace(table: dict[Id, Versioned[Record]], id: Id, held: Versioned[Record] | None) -> Versioned[Record] | None:
     old = table.get(id)
     if held is not None:
         table[id] = held

@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterable, Sequence
 import msgspec
 
 from dkronpy.catalog.keys import encode
-from dkronpy.catalog.mirror import Held
-from dkronpy.catalog.writing import JobNotFound, RunsElsewhere, Writer, guard
-from dkronpy.model.activity import Action, Kind
+from dkronpy.catalog.mirror import Versioned
+from dkronpy.catalog.writing import IsExternal, JobNotFound, Writer, guard
+from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.execution import Execution, Trigger, execution_id
 from dkronpy.model.job import Job
 from dkronpy.model.order import Key
@@ -43,7 +43,7 @@ class Requests(Writer):
             if held is None:
                 raise JobNotFound(name)
             if held.value.external:
-                raise RunsElsewhere(name)
+                raise IsExternal(name)
             now = self._now()
             record = _dated_after_job(make(held.value, now), held.value)
             group = self._free_group(name, record.at + 1 + now % GROUP_OFFSET if record.planned else now)
@@ -58,7 +58,7 @@ class Requests(Writer):
     def _ran(self, name: str, group: int, record: TriggerRecord) -> Put:
         planned = f"for {rfc3339(record.at)}" if record.planned else ""
         detail = ": ".join(filter(None, (planned, record.description)))
-        action, kind = (Action.USED, Kind.LINK) if record.kind is Trigger.LINK else (Action.RAN, Kind.RUN)
+        action, kind = (Action.USED, ObjectKind.LINK) if record.kind is Trigger.LINK else (Action.RAN, ObjectKind.RUN)
         return self._act(record.by, action, kind, name, run=str(group), detail=detail)
 
     async def reached(self, name: str, group: int) -> None:
@@ -93,7 +93,7 @@ class Requests(Writer):
             self._keys.kill,
             execution,
             lambda old: old or KillRecord(self._now(), by),
-            lambda _, __: self._act(by, Action.ENDED, Kind.RUN, job, run=id),
+            lambda _, __: self._act(by, Action.ENDED, ObjectKind.RUN, job, run=id),
         )
 
     async def clear(self, name: str, *, by: str) -> None:
@@ -104,7 +104,7 @@ class Requests(Writer):
             self._keys.clear,
             name,
             lambda _: Clear(self._now(), by),
-            lambda _, __: self._act(by, Action.CLEARED, Kind.JOB, name),
+            lambda _, __: self._act(by, Action.CLEARED, ObjectKind.JOB, name),
         )
 
 
@@ -120,12 +120,12 @@ def _dated_after_job(record: TriggerRecord, job: Job) -> TriggerRecord:
 
 
 class Backfills(Writer):
-    async def put(self, wanted: Backfill, job: Held[Job], old: Held[Backfill] | None) -> bool:
+    async def put(self, wanted: Backfill, job: Versioned[Job], old: Versioned[Backfill] | None) -> bool:
         """Start a backfill of a job. It replaces the record of the last one, which has ended. If the job or that record
         has changed meanwhile, write nothing and return False."""
         name = job.value.name
         key = self._keys.backfill(name)
-        act = self._act(wanted.by, Action.CREATED, Kind.BACKFILL, name, detail=f"{len(wanted.fires)} fires")
+        act = self._act(wanted.by, Action.CREATED, ObjectKind.BACKFILL, name, detail=f"{len(wanted.fires)} fires")
         guards = [guard(self._keys.job(name), job), guard(key, old)]
         return await self._commit(guards, [Put(key, encode(wanted)), act]) is not None
 
@@ -140,6 +140,6 @@ class Backfills(Writer):
                 if old is None or old.cancelled
                 else msgspec.structs.replace(old, cancelled=self._now(), cancelled_by=by)
             ),
-            lambda _, __: self._act(by, Action.ENDED, Kind.BACKFILL, name),
+            lambda _, __: self._act(by, Action.ENDED, ObjectKind.BACKFILL, name),
         )
         return backfill

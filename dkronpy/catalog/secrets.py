@@ -15,9 +15,9 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from dkronpy.catalog.keys import Keys, RecordKind
-from dkronpy.catalog.mirror import Held, Mirror
+from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.writing import HasDependents, Writer
-from dkronpy.model.activity import Kind
+from dkronpy.model.activity import ObjectKind
 from dkronpy.model.channel import ChannelRecord
 from dkronpy.model.credentials import SecretRecord, no_secret, used_by
 from dkronpy.model.fields import SpecError
@@ -107,7 +107,7 @@ class SealedWriter(Writer):
         """Raises NoKey."""
         return self._sealing.open(self._owner.format(name), sealed)
 
-    async def _seal_all_again(self, kind: RecordKind[str, _Record], records: Mapping[str, Held[_Record]]) -> None:
+    async def _seal_all_again(self, kind: RecordKind[str, _Record], records: Mapping[str, Versioned[_Record]]) -> None:
         """Encrypt all secrets with the primary key, so that older keys can be removed."""
 
         def again(name: str, old: _Record | None) -> _Record | None:
@@ -181,7 +181,7 @@ class Secrets(SealedWriter):
             self._keys.secret,
             name,
             make,
-            lambda old, new: self._edit(by, Kind.SECRET, name, old, new, changed(old, new)),
+            lambda old, new: self._edit(by, ObjectKind.SECRET, name, old, new, changed(old, new)),
         )
 
     def _holds(self, name: str, record: SecretRecord, value: str) -> bool:
@@ -201,7 +201,7 @@ class Secrets(SealedWriter):
                 raise HasDependents("name", f"jobs use secret {name!r}: {', '.join(shown + others)}")
 
         old, _ = await self._update(
-            self._keys.secret, name, check, lambda old, _: self._edit(by, Kind.SECRET, name, old, None)
+            self._keys.secret, name, check, lambda old, _: self._edit(by, ObjectKind.SECRET, name, old, None)
         )
         return old
 

@@ -10,9 +10,9 @@ from typing import Final, Self, TypeVar
 import msgspec
 
 from dkronpy.catalog.keys import Keys, RecordKind, encode
-from dkronpy.catalog.mirror import Held, Mirror
+from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.model import activity
-from dkronpy.model.activity import MAX_DETAIL, Act, Action, changed_fields
+from dkronpy.model.activity import MAX_DETAIL, Action, AuditEntry, changed_fields
 from dkronpy.model.job import Job
 from dkronpy.model.records import ConcurrencyGroup
 from dkronpy.store.contract import Conflict, Delete, Guard, Operation, Put, Store
@@ -42,7 +42,7 @@ class RunsHere(JobError):
         )
 
 
-class RunsElsewhere(JobError):
+class IsExternal(JobError):
     """No node runs the job, so it can't be started."""
 
     def __init__(self, name: str) -> None:
@@ -145,7 +145,7 @@ class Writer:
         await self._mirror.reached(revision)
         return revision
 
-    async def _confirm(self, key: str, held: Held[Record] | None) -> bool:
+    async def _confirm(self, key: str, held: Versioned[Record] | None) -> bool:
         """Return whether the store still has a record as the mirror shows it, so that a write that changes nothing can
         be acknowledged. If not, return once the mirror has changed. Await nothing between reading `held` and this
         call."""
@@ -157,16 +157,16 @@ class Writer:
         return False
 
     def _act(
-        self, by: str, action: Action, kind: activity.Kind, name: str = "", *, run: str = "", detail: str = ""
+        self, by: str, action: Action, kind: activity.ObjectKind, name: str = "", *, run: str = "", detail: str = ""
     ) -> Put:
         """Return the operation that records an act. It belongs into the same commit as what was done."""
-        act = Act(self._now(), by, action, kind, name, run, detail[:MAX_DETAIL], ORIGIN.get())
+        act = AuditEntry(self._now(), by, action, kind, name, run, detail[:MAX_DETAIL], ORIGIN.get())
         return Put(self._keys.act(act_id(act)), encode(act))
 
     def _edit(
         self,
         by: str,
-        kind: activity.Kind,
+        kind: activity.ObjectKind,
         name: str,
         old: msgspec.Struct | None,
         new: msgspec.Struct | None,
@@ -184,11 +184,11 @@ class Writer:
         return wanted
 
 
-def act_id(act: Act) -> str:
+def act_id(act: AuditEntry) -> str:
     """Return a new id for an act. Ids sort by time."""
     return f"{act.at:020d}-{random.getrandbits(24):06x}"
 
 
-def guard(key: str, held: Held[Record] | None) -> Guard:
+def guard(key: str, held: Versioned[Record] | None) -> Guard:
     """Return the condition that a record is still as it was read."""
     return Guard(key, 0 if held is None else held.revision)

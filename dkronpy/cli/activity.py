@@ -10,7 +10,7 @@ from dkronpy.cli.logs import looks
 from dkronpy.cli.output import Column, Format, Listing, cell, plain, state_style
 from dkronpy.cli.parser import add_command, count, when
 from dkronpy.cli.terminal import show_time
-from dkronpy.model.activity import Action, Kind
+from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND
 
@@ -48,7 +48,7 @@ def add_commands(commands: Subcommands) -> None:
     command.add_argument("--from", metavar="ADDR", help="only from this address")
     for option, choices, about in (
         ("--action", Action, "only this action"),
-        ("--kind", Kind, "only this kind of object"),
+        ("--kind", ObjectKind, "only this kind of object"),
     ):
         names = [str(choice) for choice in choices]
         command.add_argument(

@@ -65,7 +65,7 @@ def _described_restore() -> Parser:
 
 
 def run_backup(context: Context, arguments: Namespace) -> Exit:
-    from dkronpy.backup.file import Writer
+    from dkronpy.backup.file import BackupWriter
     from dkronpy.backup.take import PAGE, WHOLE, take
     from dkronpy.catalog.keys import Keys
     from dkronpy.config import Backend
@@ -76,7 +76,7 @@ def run_backup(context: Context, arguments: Namespace) -> Exit:
         raise CommandError(f"no store in the data directory {settings.data_dir}: set --data-dir", Exit.USAGE)
 
     async def work(store: Store, history: History) -> End:
-        with Writer(path) as writer, Progress("lines written:") as progress:
+        with BackupWriter(path) as writer, Progress("lines written:") as progress:
             await take(
                 store,
                 history,

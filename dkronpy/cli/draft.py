@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from dkronpy.cli.context import Context
 
 
-class Draft:
+class EditedFile:
     """A YAML file that the user edits. When an error ends the `with` block, a changed file stays, and its name is
     printed."""
 

@@ -42,7 +42,7 @@ def add_commands_to(group: Subcommands) -> None:
 
 
 def edit_job(context: Context, arguments: Namespace) -> Exit:
-    from dkronpy.cli.draft import Draft
+    from dkronpy.cli.draft import EditedFile
     from dkronpy.cli.yaml_output import to_yaml
 
     job, etag = context.client.read_job(arguments.name)
@@ -51,7 +51,7 @@ def edit_job(context: Context, arguments: Namespace) -> Exit:
         fix = f"Change it there, or take it over: dkron job take {name}"
         raise CommandError(f"job {name} comes from the directory {job['source']} on the servers", notes=(fix,))
     remarks = _INTRO
-    with Draft(context, name, to_yaml(written_fields(job))) as draft:
+    with EditedFile(context, name, to_yaml(written_fields(job))) as draft:
         while draft.edit(remarks):
             try:
                 change = _write(context, name, draft.text, etag)

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from dkronpy.cli.context import Context
     from dkronpy.client import Job
-    from dkronpy.importing.changes import Change
+    from dkronpy.importing.changes import ImportChange
     from dkronpy.importing.mapped import Mapped
     from dkronpy.importing.plan import Plan
 
@@ -149,13 +149,13 @@ def _command(document: dict[str, Any]) -> list[str]:
             return [executor]
 
 
-def _shared(made: Sequence[Plan]) -> list[Change]:
+def _shared(made: Sequence[Plan]) -> list[ImportChange]:
     """Return the changes that all jobs have in common, except disabled ones, if there are several."""
     changed = [plan.job.changes for plan in made if plan.job.document and not plan.job.document.get("disabled")]
     return [change for change in changed[0] if all(change in others for others in changed)] if len(changed) > 1 else []
 
 
-def _details(plan: Plan, shared: Sequence[Change]) -> Iterator[tuple[str, str]]:
+def _details(plan: Plan, shared: Sequence[ImportChange]) -> Iterator[tuple[str, str]]:
     """Yield lines with their styles: what works differently, except for all jobs, and the next fires."""
     yield from ((f"! {change.text}", "yellow") for change in plan.job.changes if change not in shared)
     if plan.fires is None or not (plan.fires.source or plan.fires.here):

@@ -7,7 +7,7 @@ import ssl
 from typing import TYPE_CHECKING, Final
 
 from dkronpy.client.values import Unreachable, Untrusted
-from dkronpy.tls.outgoing import Files, UnusableFile
+from dkronpy.tls.outgoing import TlsFiles, UnusableFile
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -23,9 +23,9 @@ _HUNG_UP: Final = (None, ssl.SSL_ERROR_EOF, errno.ECONNRESET, errno.EPIPE)
 don't accept the client's certificate."""
 
 
-def context(url: str, files: Certificates, make: Callable[[str, Files], ssl.SSLContext]) -> ssl.SSLContext:
+def context(url: str, files: Certificates, make: Callable[[str, TlsFiles], ssl.SSLContext]) -> ssl.SSLContext:
     """Return the context for the server at `url`. Raises UnusableFile, which is an OSError."""
-    return make(url, Files(*(file or None for file in files)))
+    return make(url, TlsFiles(*(file or None for file in files)))
 
 
 def failure(url: str, files: Certificates, error: Exception) -> Unreachable | None:

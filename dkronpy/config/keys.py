@@ -23,7 +23,7 @@ class ConfigError(Exception):
         super().__init__("\n".join(map(one_line, problems)))
 
 
-class Kind(Enum):
+class ValueKind(Enum):
     """The form in which users write a key's value."""
 
     ONE = auto()
@@ -73,7 +73,7 @@ class About:
     """The flag's name if it differs from the field's."""
     older: str = ""
     """The name in earlier versions of Dkron, which works everywhere, too."""
-    kind: Kind | None = None
+    kind: ValueKind | None = None
     """The form of the value if the field's type doesn't say it."""
 
 
@@ -83,7 +83,7 @@ class Key:
 
     name: str
     flag: str
-    kind: Kind
+    kind: ValueKind
     about: About
     default: str
 

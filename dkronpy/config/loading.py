@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 from pydantic import ValidationError
 
-from dkronpy.config.keys import About, Backend, ConfigError, Group, Key, Kind
+from dkronpy.config.keys import About, Backend, ConfigError, Group, Key, ValueKind
 from dkronpy.config.settings import KEYS, Settings
 from dkronpy.config.sources import SUFFIXES, Findings, Given, find_file, read_environment, read_file, read_flags
 from dkronpy.config.tokens import TokenFile, read_tokens
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 CONFIG = Key(
     "config",
     "config",
-    Kind.ONE,
+    ValueKind.ONE,
     About(Group.NODE, "FILE", f"use this configuration file ({', '.join(SUFFIXES)}); it must exist"),
     "dkron.yml, .yaml, .json or .toml in /etc/dkron, ~/.dkron or ./config",
 )
@@ -115,7 +115,7 @@ def add_agent_arguments(parser: argparse.ArgumentParser, groups: Iterable[Group]
             if key.about.group is not group:
                 continue
             help_text = f"{key.about.meaning} (default: {key.default})".replace("%", "%%")
-            if key.kind is Kind.SWITCH:
+            if key.kind is ValueKind.SWITCH:
                 section.add_argument(f"--{key.flag}", action="store_true", default=argparse.SUPPRESS, help=help_text)
             else:
                 section.add_argument(
@@ -152,7 +152,7 @@ def _printable(given: Mapping[str, Given], findings: Findings) -> Iterator[tuple
     """Yield the values without control characters. They would garble a log, and only templates need line breaks."""
     for name, item in given.items():
         parts = [item.value] if isinstance(item.value, str) else item.value
-        if KEYS[name].kind in (Kind.TEXT, Kind.LINES):
+        if KEYS[name].kind in (ValueKind.TEXT, ValueKind.LINES):
             parts = re.split(r"[\r\n\t]", str(item.value))
         wrong = next((character for part in parts for character in part if not character.isprintable()), None)
         if wrong is None:

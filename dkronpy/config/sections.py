@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 from pydantic import AfterValidator, BaseModel, Field
 
 from dkronpy.config import values
-from dkronpy.config.keys import About, Group, Kind
+from dkronpy.config.keys import About, Group, ValueKind
 from dkronpy.model.units import parse_duration
 
 # ---- The settings of notifications and reports. All of them are part of `Settings`.
@@ -74,17 +74,17 @@ class NotificationSettings(BaseModel):
             "PASSWORD",
             "that user's password; set it in the environment or a file, not in a flag",
             "none",
-            kind=Kind.EXACT,
+            kind=ValueKind.EXACT,
         ),
     ] = Field(default="", repr=False)
     mail_from: Annotated[str, _about_notifications("ADDRESS", "the sender of this server's mail", "dkron@HOST")] = ""
     mail_subject_prefix: Annotated[
-        str, _about_notifications("TEXT", "how the subject of a report by mail begins", kind=Kind.EXACT)
+        str, _about_notifications("TEXT", "how the subject of a report by mail begins", kind=ValueKind.EXACT)
     ] = "[Dkron]"
     mail_payload: Annotated[
         str,
         values.template,
-        _about_notifications("TEMPLATE", "the text of a report by mail", "the output", kind=Kind.TEXT),
+        _about_notifications("TEMPLATE", "the text of a report by mail", "the output", kind=ValueKind.TEXT),
     ] = ""
 
     webhook_endpoint: Annotated[
@@ -96,14 +96,14 @@ class NotificationSettings(BaseModel):
         str,
         values.template,
         _about_notifications(
-            "TEMPLATE", "the body of that request; without one, nothing is sent", "none", kind=Kind.TEXT
+            "TEMPLATE", "the body of that request; without one, nothing is sent", "none", kind=ValueKind.TEXT
         ),
     ] = Field(default="", repr=False)
     webhook_headers: Annotated[
         tuple[tuple[str, str], ...],
         values.headers,
         _about_notifications(
-            "NAME:VALUE", "a header of that request; repeatable", older="webhook-header", kind=Kind.HEADERS
+            "NAME:VALUE", "a header of that request; repeatable", older="webhook-header", kind=ValueKind.HEADERS
         ),
     ] = Field(default=(), repr=False)
     pre_webhook_endpoint: Annotated[
@@ -115,14 +115,14 @@ class NotificationSettings(BaseModel):
         str,
         values.template,
         _about_notifications(
-            "TEMPLATE", "the body of that request; without one, nothing is sent", "none", kind=Kind.TEXT
+            "TEMPLATE", "the body of that request; without one, nothing is sent", "none", kind=ValueKind.TEXT
         ),
     ] = Field(default="", repr=False)
     pre_webhook_headers: Annotated[
         tuple[tuple[str, str], ...],
         values.headers,
         _about_notifications(
-            "NAME:VALUE", "a header of that request; repeatable", older="pre-webhook-header", kind=Kind.HEADERS
+            "NAME:VALUE", "a header of that request; repeatable", older="pre-webhook-header", kind=ValueKind.HEADERS
         ),
     ] = Field(default=(), repr=False)
     cronitor_endpoint: Annotated[
@@ -156,7 +156,7 @@ class SignInSettings(BaseModel):
             "SECRET",
             "the cluster's secret there, if it has one; set it in the environment or a file, not in a flag",
             "none",
-            kind=Kind.EXACT,
+            kind=ValueKind.EXACT,
         ),
     ] = Field(default="", repr=False)
     oidc_client_secret_file: Annotated[

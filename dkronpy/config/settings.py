@@ -18,10 +18,10 @@ from dkronpy.config.keys import (
     Group,
     JobDirRemove,
     Key,
-    Kind,
     LogFormat,
     LogLevel,
     Profile,
+    ValueKind,
 )
 from dkronpy.config.sections import NotificationSettings, SignInSettings
 from dkronpy.config.tokens import Token
@@ -165,7 +165,7 @@ class Settings(SignInSettings, NotificationSettings):
             "the users as which jobs may run on this node; repeatable; * fits any text; none: only the agent's user",
             "any",
             reloadable=True,
-            kind=Kind.LIST,
+            kind=ValueKind.LIST,
         ),
     ] = None
     allow_executors: Annotated[
@@ -177,7 +177,7 @@ class Settings(SignInSettings, NotificationSettings):
             "the executors that this node runs, such as shell; repeatable; none: it runs no jobs",
             "all",
             reloadable=True,
-            kind=Kind.LIST,
+            kind=ValueKind.LIST,
         ),
     ] = None
     allow_commands: Annotated[
@@ -189,7 +189,7 @@ class Settings(SignInSettings, NotificationSettings):
             "a command that this node runs, as in docs/security.md; repeatable; none: no command",
             "any",
             reloadable=True,
-            kind=Kind.LINES,
+            kind=ValueKind.LINES,
         ),
     ] = None
     rpc_cert_file: Annotated[
@@ -307,7 +307,7 @@ class Settings(SignInSettings, NotificationSettings):
             "PASSWORD",
             "that user's password, or a token; set it in the environment or a file, not in a flag",
             "none",
-            kind=Kind.EXACT,
+            kind=ValueKind.EXACT,
         ),
     ] = Field(default="", repr=False)
     backend_sentinel_username: Annotated[
@@ -320,7 +320,7 @@ class Settings(SignInSettings, NotificationSettings):
             "PASSWORD",
             "the password of Redis' Sentinels, if it is not backend-password",
             "none",
-            kind=Kind.EXACT,
+            kind=ValueKind.EXACT,
         ),
     ] = Field(default="", repr=False)
     backend_ca_file: Annotated[
@@ -356,7 +356,7 @@ class Settings(SignInSettings, NotificationSettings):
             "the password for the database of the history, if its URL has none; set it in the environment or a file, "
             "not in a flag",
             "none",
-            kind=Kind.EXACT,
+            kind=ValueKind.EXACT,
         ),
     ] = Field(default="", repr=False)
     history_password_file: Annotated[
@@ -397,7 +397,7 @@ class Settings(SignInSettings, NotificationSettings):
     retention_activity: Annotated[
         int | None,
         values.limit(parse_duration, unit="d"),
-        About(Group.STORAGE, "DURATION", "how long the history keeps the record of acts, or none"),
+        About(Group.STORAGE, "DURATION", "how long the history keeps the audit log, or none"),
     ] = parse_duration("365d")
 
     log_level: Annotated[
@@ -560,13 +560,13 @@ class Settings(SignInSettings, NotificationSettings):
         return values.HISTORY_EXTRAS.get(self.history.partition(":")[0])
 
 
-def _kind(field: FieldInfo, about: About) -> Kind:
+def _kind(field: FieldInfo, about: About) -> ValueKind:
     if about.kind is not None:
         return about.kind
     if field.annotation is bool:
-        return Kind.SWITCH
-    kinds: dict[object, Kind] = {tuple: Kind.LIST, dict: Kind.TAGS}
-    return kinds.get(get_origin(field.annotation), Kind.ONE)
+        return ValueKind.SWITCH
+    kinds: dict[object, ValueKind] = {tuple: ValueKind.LIST, dict: ValueKind.TAGS}
+    return kinds.get(get_origin(field.annotation), ValueKind.ONE)
 
 
 def _default_text(field: FieldInfo, about: About) -> str:

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, cast
 
-from dkronpy.config.keys import IGNORED, IGNORED_SWITCHES, PREFIX, Key, Kind, suggestion, variable
+from dkronpy.config.keys import IGNORED, IGNORED_SWITCHES, PREFIX, Key, ValueKind, suggestion, variable
 from dkronpy.files.documents import parse_one
 from dkronpy.files.text import read_text
 from dkronpy.model.scalars import as_text
@@ -105,7 +105,7 @@ def read_flags(
         if key is None and name not in IGNORED:
             findings.problems.append(f"{where}: unknown flag{suggestion(name, flags, '--')}")
             continue
-        is_switch = name in IGNORED_SWITCHES if key is None else key.kind is Kind.SWITCH
+        is_switch = name in IGNORED_SWITCHES if key is None else key.kind is ValueKind.SWITCH
         if not equals:
             value = "true" if is_switch else next(arguments, None)
             if value is None or (value.startswith("--") and value.partition("=")[0][2:] in flags):
@@ -141,9 +141,9 @@ def read_environment(environ: Mapping[str, str], keys: Iterable[Key], findings: 
         word = name.removeprefix(PREFIX)
         key = variables.get(word)
         if key is not None:
-            if key.kind not in (Kind.TEXT, Kind.HEADERS) and re.search(r"\s#", text):
+            if key.kind not in (ValueKind.TEXT, ValueKind.HEADERS) and re.search(r"\s#", text):
                 findings.warnings.append(f"{name}: the # is part of the value: put comments on their own lines")
-            value = _value(text, key.kind, name, findings, _BLANKS if key.kind is Kind.TAGS else None)
+            value = _value(text, key.kind, name, findings, _BLANKS if key.kind is ValueKind.TAGS else None)
             _add(given, key, Given(value, name), findings, older=name != key.variable)
         elif name in ignored:
             findings.ignored(ignored[name], name)
@@ -212,7 +212,7 @@ def _from_map(content: dict[object, object], path: Path, keys: Iterable[Key], fi
                 )
             except ValueError as error:
                 findings.problems.append(f"{where}: {error}")
-        elif key.kind is Kind.SWITCH:
+        elif key.kind is ValueKind.SWITCH:
             findings.warnings.append(f"{where}: has no value, so it has no effect: write true or false")
         places.setdefault(folded, name)
     return given
@@ -250,31 +250,31 @@ def _add(given: dict[str, Given], key: Key, item: Given, findings: Findings, *, 
     given[key.name] = item
 
 
-def _value(text: str, kind: Kind, where: str, findings: Findings, separator: str | None = None) -> str | list[str]:
+def _value(text: str, kind: ValueKind, where: str, findings: Findings, separator: str | None = None) -> str | list[str]:
     """Return the value of a flag or variable, split if the key has several."""
-    if kind in (Kind.EXACT, Kind.TEXT):
+    if kind in (ValueKind.EXACT, ValueKind.TEXT):
         if unquoted(text) != text.strip():
             findings.warnings.append(f"{where}: the quotes are part of the value: remove them unless you mean that")
         return text
     return _parts(text, kind, separator) if kind in _SEPARATORS else unquoted(text)
 
 
-def _file_value(value: object, kind: Kind) -> str | list[str]:
+def _file_value(value: object, kind: ValueKind) -> str | list[str]:
     """Return a file's value as text. Raises ValueError if it doesn't fit the key's kind."""
     match kind:
-        case Kind.EXACT | Kind.TEXT:
+        case ValueKind.EXACT | ValueKind.TEXT:
             return scalar_text(value)
-        case Kind.ONE | Kind.SWITCH:
+        case ValueKind.ONE | ValueKind.SWITCH:
             return unquoted(scalar_text(value))
-        case Kind.LIST | Kind.HEADERS | Kind.LINES:
+        case ValueKind.LIST | ValueKind.HEADERS | ValueKind.LINES:
             items = cast("list[object]", value) if isinstance(value, list) else [value]
             return [part for item in items for part in _file_parts(item, kind)]
-        case Kind.TAGS:
+        case ValueKind.TAGS:
             return list(_file_tags(value))
 
 
-def _file_parts(value: object, kind: Kind) -> Iterable[str]:
-    if kind is Kind.HEADERS and isinstance(value, dict):
+def _file_parts(value: object, kind: ValueKind) -> Iterable[str]:
+    if kind is ValueKind.HEADERS and isinstance(value, dict):
         return [f"{name}:{scalar_text(text)}" for name, text in cast("dict[object, object]", value).items()]
     return _parts(scalar_text(value), kind)
 
@@ -292,25 +292,25 @@ def _file_tags(value: object) -> Iterator[str]:
                 raise ValueError("must be a map or a list of maps, such as role: web")
             yield from _file_tags(item)
     else:
-        yield from _parts(scalar_text(value), Kind.TAGS)
+        yield from _parts(scalar_text(value), ValueKind.TAGS)
 
 
 _BLANKS = r";\s*(?=[^\s=,;]+=)|[,\s]"
 """What separates the tags in a variable. Every part must be a tag."""
 _SEPARATORS = {
-    Kind.LIST: r"[,;\s](?![^{}]{0,99}\}\})",
-    Kind.LINES: r"\n",
-    Kind.TAGS: r",|(?<![\s;])[\s;]+(?=[^\s=,;]+=)",
-    Kind.HEADERS: r"\n|,(?=\s*[\w-]+\s*:(?!//))",
+    ValueKind.LIST: r"[,;\s](?![^{}]{0,99}\}\})",
+    ValueKind.LINES: r"\n",
+    ValueKind.TAGS: r",|(?<![\s;])[\s;]+(?=[^\s=,;]+=)",
+    ValueKind.HEADERS: r"\n|,(?=\s*[\w-]+\s*:(?!//))",
 }
 """What separates the parts of a text. These stay whole: the template `{{ GetPrivateIP }}`, the tag `about=a b` and the
 header `Accept:text/html, text/plain`."""
 
 
-def _parts(text: str, kind: Kind, separator: str | None = None) -> list[str]:
+def _parts(text: str, kind: ValueKind, separator: str | None = None) -> list[str]:
     """Split a text into its values, without the blanks and quotes around them."""
     parts = [part for part in map(unquoted, re.split(separator or _SEPARATORS[kind], unquoted(text))) if part]
-    if kind is not Kind.TAGS:
+    if kind is not ValueKind.TAGS:
         return parts
     return ["=".join([name.strip(), *map(unquoted, rest)]) for name, *rest in (part.split("=", 1) for part in parts)]
 

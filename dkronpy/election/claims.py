@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.mirror import EMPTY, Held, Mirror
+from dkronpy.catalog.mirror import EMPTY, Mirror, Versioned
 from dkronpy.model.records import Epoch
 from dkronpy.store.contract import Delete, Guard, Operation, Put, Store, StoreError, batches
 
@@ -99,7 +99,7 @@ class Emptied(StoreError):
 
 async def claim(
     store: Store, keys: Keys, node: str, now: Callable[[], int], guards: Sequence[Guard] = (), *, seen: int = 0
-) -> Held[Epoch]:
+) -> Versioned[Epoch]:
     """Raise the epoch above all that were `seen`, if the guards hold. Return it with its revision, which guards every
     write of this leader.
 
@@ -113,13 +113,17 @@ async def claim(
     revision = await store.commit(
         [Guard(keys.epoch(), 0 if entry is None else entry.revision), *guards], [Put(keys.epoch(), encode(epoch))]
     )
-    return Held(epoch, revision)
+    return Versioned(epoch, revision)
 
 
-async def outbid(store: Store, keys: Keys, held: Held[Epoch], seen: int, now: Callable[[], int]) -> Held[Epoch]:
+async def outbid(
+    store: Store, keys: Keys, held: Versioned[Epoch], seen: int, now: Callable[[], int]
+) -> Versioned[Epoch]:
     """Keep the lead with an epoch above the one that a node has `seen`. Raises Conflict if another server leads."""
     epoch = Epoch(max(held.value.epoch, seen) + 1, held.value.node, now())
-    return Held(epoch, await store.commit([Guard(keys.epoch(), held.revision)], [Put(keys.epoch(), encode(epoch))]))
+    return Versioned(
+        epoch, await store.commit([Guard(keys.epoch(), held.revision)], [Put(keys.epoch(), encode(epoch))])
+    )
 
 
 # ---- After the store was restored to an older state: writing back the current runs that it lacks.
@@ -128,7 +132,7 @@ async def outbid(store: Store, keys: Keys, held: Held[Epoch], seen: int, now: Ca
 # track of those in flight.
 
 
-async def write_back(store: Store, keys: Keys, mirror: Mirror, epoch: Held[Epoch]) -> None:
+async def write_back(store: Store, keys: Keys, mirror: Mirror, epoch: Versioned[Epoch]) -> None:
     """Write what this server's mirror remembers, if the store still lacks it. Return when the mirror shows it. Raises
     the store's errors; Conflict if another server leads."""
     rollback, cursor = mirror.rollback, mirror.cursor

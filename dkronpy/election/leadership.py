@@ -16,7 +16,7 @@ from collections.abc import Callable, Sequence
 from typing import Protocol
 
 from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.mirror import Change, Held, Mirror
+from dkronpy.catalog.mirror import Change, Mirror, Versioned
 from dkronpy.election.claims import RENEWAL, STEP_DOWN, Claims, Deposed, Outdated, claim, outbid, write_back
 from dkronpy.election.election import Election
 from dkronpy.election.raft import TICK, Raft
@@ -61,7 +61,7 @@ class Leadership:
         *,
         election: Election | None,
         unable: Callable[[], str | None],
-        begin: Callable[[Held[Epoch]], Term],
+        begin: Callable[[Versioned[Epoch]], Term],
         claims: Claims,
     ) -> None:
         self._name = name
@@ -199,7 +199,7 @@ class Leadership:
 
     # ---- claim
 
-    async def _claim(self) -> Held[Epoch] | None:
+    async def _claim(self) -> Versioned[Epoch] | None:
         """Claim the lead. Return the epoch, or None if that fails."""
         begun, won = time.monotonic(), self._won()
         permitted = self._election is None or self._claims.permits(won)
@@ -232,7 +232,7 @@ class Leadership:
 
     # ---- lead, step down
 
-    async def _lead(self, epoch: Held[Epoch]) -> Held[Epoch] | None:
+    async def _lead(self, epoch: Versioned[Epoch]) -> Versioned[Epoch] | None:
         """Lead until this server steps down. Return a higher epoch to lead on with, if a node demands one."""
         seen = 0
         extra = {"epoch": epoch.value.epoch}
@@ -263,7 +263,7 @@ class Leadership:
             self.epoch = 0
         return await self._outbid(epoch, seen) if seen else None
 
-    async def _catch_up(self, epoch: Held[Epoch]) -> None:
+    async def _catch_up(self, epoch: Versioned[Epoch]) -> None:
         """Wait until the mirror shows the claim. If the store was restored to an older state, write the current runs
         back. Raises Deposed."""
         try:
@@ -278,7 +278,7 @@ class Leadership:
             self._claims.permit_again()
             raise Deposed(f"the current runs can't be written back to the store: {error}") from error
 
-    async def _renew_lease(self, epoch: Held[Epoch]) -> None:
+    async def _renew_lease(self, epoch: Versioned[Epoch]) -> None:
         """Renew the lease while leading. Raises Deposed."""
         guards = [Guard(self._keys.epoch(), epoch.revision)]
         number = 0
@@ -300,7 +300,7 @@ class Leadership:
                 continue
             await asyncio.sleep(RENEWAL)
 
-    async def _outbid(self, held: Held[Epoch], seen: int) -> Held[Epoch] | None:
+    async def _outbid(self, held: Versioned[Epoch], seen: int) -> Versioned[Epoch] | None:
         """Claim above the epoch that a node has seen. Return None if this server no longer leads."""
         self._highest, self._renewed = max(self._highest, seen), time.monotonic()
         try:

@@ -19,7 +19,7 @@ from dkronpy.executors.contract import Context, Executor, ExecutorOptions, Faile
 from dkronpy.model.environment import secrets_in
 from dkronpy.model.units import SECOND, format_duration
 from dkronpy.plugins.options import Duration
-from dkronpy.tls.outgoing import Files, UnusableFile, client_context, reason
+from dkronpy.tls.outgoing import TlsFiles, UnusableFile, client_context, reason
 
 log = logging.getLogger(__name__)
 
@@ -90,7 +90,7 @@ class PublisherOptions(TlsOptions, frozen=True, kw_only=True):
     def tls(self) -> ssl.SSLContext:
         """Raises Failed if a file can't be used."""
         try:
-            files = Files(self.authorities or None, self.certificate or None, self.key or None)
+            files = TlsFiles(self.authorities or None, self.certificate or None, self.key or None)
             context = client_context("the broker", files)
         except UnusableFile as error:
             raise Failed(str(error)) from None

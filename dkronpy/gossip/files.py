@@ -36,7 +36,7 @@ class _Keys(msgspec.Struct, frozen=True):
     """The SHA-256 of the key that was configured when the file was written."""
 
 
-class Files:
+class GossipFiles:
     """The files in one directory."""
 
     def __init__(self, directory: Path) -> None:

@@ -31,7 +31,7 @@ from dkronpy.gossip.context import (
     UnreachableError,
 )
 from dkronpy.gossip.driver import Driver, bind, resolve
-from dkronpy.gossip.files import Files, Remembered
+from dkronpy.gossip.files import GossipFiles, Remembered
 from dkronpy.gossip.profile import LAN, Profile, pauses
 from dkronpy.gossip.serf.internal_queries import InternalName
 from dkronpy.gossip.serf.members import TagsError
@@ -111,7 +111,7 @@ class Gossip:
         self._on_event = on_event
         self._clock = clock
         self._rng = rng or random.Random()
-        self._files = Files(settings.directory)
+        self._files = GossipFiles(settings.directory)
         self._queries: dict[int, _Open] = {}
         self._changed = asyncio.Event()
         self._unsaved = asyncio.Event()

@@ -12,15 +12,15 @@ from typing import Annotated, Final
 
 import msgspec
 
-from dkronpy.model.activity import Act
+from dkronpy.model.activity import AuditEntry
 from dkronpy.model.execution import Execution, OutputChunk, State
 from dkronpy.model.figures import JobFigures
 from dkronpy.model.retention import NO_LIMIT
 
-# ---- The record of acts in a history. It receives copies of those in the store, which are then pruned there.
+# ---- The audit log in a history. It receives copies of those in the store, which are then pruned there.
 
 
-class ActQuery(msgspec.Struct, frozen=True):
+class AuditQuery(msgspec.Struct, frozen=True):
     """Selects acts for which every condition holds; an empty one means any. Ids begin with the time (20 digits, ns):
     `since` is the first one, and `before` follows the last one."""
 
@@ -33,7 +33,7 @@ class ActQuery(msgspec.Struct, frozen=True):
     since: str = ""
     before: str = ""
 
-    def matches(self, id: str, act: Act) -> bool:
+    def matches(self, id: str, act: AuditEntry) -> bool:
         return (
             self.by in ("", act.by)
             and self.action in ("", act.action)
@@ -46,17 +46,17 @@ class ActQuery(msgspec.Struct, frozen=True):
         )
 
 
-Found = tuple[str, Act]
+Found = tuple[str, AuditEntry]
 """An act with its id."""
 
 
-class Acts(ABC):
+class AuditLog(ABC):
     @abstractmethod
-    async def write(self, acts: Mapping[str, Act]) -> None:
+    async def write(self, acts: Mapping[str, AuditEntry]) -> None:
         """Store some hundred acts durably, by id. They replace those with the same ids. Raises HistoryError."""
 
     @abstractmethod
-    async def newest(self, query: ActQuery, limit: int) -> Sequence[Found]:
+    async def newest(self, query: AuditQuery, limit: int) -> Sequence[Found]:
         """Return the newest acts that match, in that order. Raises HistoryError."""
 
     @abstractmethod
@@ -141,7 +141,7 @@ class Slice:
 
 
 @dataclass(frozen=True, slots=True)
-class Output:
+class StoredOutput:
     """Stored output from `start` on. `start` is larger than the requested offset if the history no longer keeps those
     bytes. `size` is the end of the stored output."""
 
@@ -211,8 +211,8 @@ class History(ABC):
     """The most runs of a job, and the most bytes of an output, that this kind of history keeps, whatever the retention;
     None: no limit."""
 
-    acts: Acts | None = None
-    """The record of acts; None if this kind of history leaves all of them in the store."""
+    acts: AuditLog | None = None
+    """The audit log; None if this kind of history leaves all of them in the store."""
 
     @abstractmethod
     def output_limit(self, job: str) -> int:
@@ -267,13 +267,13 @@ class History(ABC):
     @abstractmethod
     async def output(
         self, job: str, group: int, attempt: int, node: str, *, offset: int = 0, limit: int = 1 << 20
-    ) -> Output:
+    ) -> StoredOutput:
         """Return up to `limit` bytes from `offset` on. A negative offset counts from the end."""
 
     @abstractmethod
     async def outputs(
         self, keys: Collection[tuple[str, int, int, str]], *, tail: int
-    ) -> dict[tuple[str, int, int, str], Output]:
+    ) -> dict[tuple[str, int, int, str], StoredOutput]:
         """Return the last `tail` bytes of each execution's output. The keys are (job, group, attempt, node)."""
 
     @abstractmethod

@@ -12,18 +12,18 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from dkronpy.history.contract import (
     NONE_OWN,
-    ActQuery,
-    Acts,
+    AuditLog,
+    AuditQuery,
     DayCount,
     Found,
     History,
     HistoryError,
     HistoryRejected,
-    Output,
     OutputLimit,
     Query,
     Retention,
     Slice,
+    StoredOutput,
     decode_cursor,
     encode_cursor,
     encode_position,
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Coroutine, Mapping
 
     from dkronpy.history.tables import Key, Tables, Work
-    from dkronpy.model.activity import Act
+    from dkronpy.model.activity import AuditEntry
     from dkronpy.model.figures import JobFigures
 
 # ---- Runs the writes to a history one after another, and combines those that are waiting.
@@ -141,26 +141,26 @@ class Turns:
                     request.future.set_result(result)
 
 
-# ---- The record of acts in a database.
+# ---- The audit log in a database.
 
 
-class Run(Protocol):
+class InTransaction(Protocol):
     """Does work in a transaction."""
 
     def __call__(self, work: Work[T], /) -> Coroutine[Any, Any, T]: ...
 
 
-class DatabaseActs(Acts):
+class DatabaseAuditLog(AuditLog):
     """Uses the table in a transaction. `read` and `write` are those of the history."""
 
-    def __init__(self, read: Run, write: Run) -> None:
+    def __init__(self, read: InTransaction, write: InTransaction) -> None:
         self._read = read
         self._write = write
 
-    async def write(self, acts: Mapping[str, Act]) -> None:
+    async def write(self, acts: Mapping[str, AuditEntry]) -> None:
         await self._write(lambda tables: tables.acts.write(acts))
 
-    async def newest(self, query: ActQuery, limit: int) -> Sequence[Found]:
+    async def newest(self, query: AuditQuery, limit: int) -> Sequence[Found]:
         return await self._read(lambda tables: tables.acts.newest(query, limit))
 
     async def prune(self, before: str) -> None:
@@ -178,7 +178,7 @@ class DatabaseHistory(History):
         self._output_limit = output_limit
         self._pruner = Pruner(self._read, self._write)
         self._indexing = Indexed()
-        self.acts = DatabaseActs(self._read, self._write)
+        self.acts = DatabaseAuditLog(self._read, self._write)
 
     def output_limit(self, job: str) -> int:
         return min(self._output_limit(job), MOST)
@@ -234,11 +234,11 @@ class DatabaseHistory(History):
 
     async def output(
         self, job: str, group: int, attempt: int, node: str, *, offset: int = 0, limit: int = 1 << 20
-    ) -> Output:
+    ) -> StoredOutput:
         key = (job, group, attempt, node)
         return await self._read(lambda tables: read_output(tables, key, offset, limit, self.output_limit(job)))
 
-    async def outputs(self, keys: Collection[Key], *, tail: int) -> dict[Key, Output]:
+    async def outputs(self, keys: Collection[Key], *, tail: int) -> dict[Key, StoredOutput]:
         lengths = {key: min(tail, self.output_limit(key[0])) for key in keys}
         return await self._read(lambda tables: read_tails(tables, lengths))
 

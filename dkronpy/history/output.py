@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from dkronpy.history.contract import Output, OutputLimit
+from dkronpy.history.contract import OutputLimit, StoredOutput
 from dkronpy.history.tables import Extent, Key, Piece, Tables
 from dkronpy.model.execution import OutputChunk
 
@@ -26,10 +26,10 @@ def shift_of(size: int) -> int:
     return REPLACED if size > REPLACED else 0
 
 
-def at_real_place(output: Output) -> Output:
+def at_real_place(output: StoredOutput) -> StoredOutput:
     """Return what was read with its real places."""
     shift = shift_of(output.size)
-    return Output(max(output.start - shift, 0), output.data, output.size - shift) if shift else output
+    return StoredOutput(max(output.start - shift, 0), output.data, output.size - shift) if shift else output
 
 
 def size_of(stretches: Stretches) -> int:
@@ -54,7 +54,7 @@ def with_chunk(stretches: Stretches, offset: int, data: bytes, limit: int) -> St
     return [(start, piece) for start, piece in kept if piece]
 
 
-def read(stretches: Stretches, offset: int, length: int, limit: int) -> Output:
+def read(stretches: Stretches, offset: int, length: int, limit: int) -> StoredOutput:
     """Return at most `length` bytes without a gap, from `offset` on (counted from the end when negative), among the
     last `limit`."""
     size = size_of(stretches)
@@ -63,17 +63,17 @@ def read(stretches: Stretches, offset: int, length: int, limit: int) -> Output:
         for start, piece in stretches:
             if start + len(piece) > begin:
                 place = max(start, begin)
-                return at_real_place(Output(place, piece[place - start :][:length], size))
-    return at_real_place(Output(begin, b"", size))
+                return at_real_place(StoredOutput(place, piece[place - start :][:length], size))
+    return at_real_place(StoredOutput(begin, b"", size))
 
 
-def last_of(stretches: Stretches, length: int, limit: int) -> Output:
+def last_of(stretches: Stretches, length: int, limit: int) -> StoredOutput:
     """Return the last `length` bytes, at most `limit`, or fewer if there is a gap among them."""
     size = size_of(stretches)
     if not stretches:
-        return Output(0, b"", 0)
+        return StoredOutput(0, b"", 0)
     start = max(stretches[-1][0], size - min(length, limit))
-    return at_real_place(Output(start, stretches[-1][1][start - stretches[-1][0] :], size))
+    return at_real_place(StoredOutput(start, stretches[-1][1][start - stretches[-1][0] :], size))
 
 
 def _missing(stretches: Stretches, offset: int, data: bytes) -> list[tuple[int, bytes]]:
@@ -148,32 +148,32 @@ async def replace_output(tables: Tables, key: Key, text: bytes, size: int) -> No
     await tables.trim(key, REPLACED)
 
 
-async def read_output(tables: Tables, key: Key, offset: int, length: int, limit: int) -> Output:
+async def read_output(tables: Tables, key: Key, offset: int, length: int, limit: int) -> StoredOutput:
     """Return at most `length` stored bytes without a gap, from `offset` on (counted from the end when negative)."""
     last = (await tables.last_pieces([key])).get(key)
     size = sum(last) if last else 0
     begin = _kept(offset + (size if offset < 0 else shift_of(size)), size, limit)
     if length <= 0 or begin >= size:
-        return at_real_place(Output(begin, b"", size))
+        return at_real_place(StoredOutput(begin, b"", size))
     stretches = joined(await tables.pieces(key, begin, min(begin + length, size)), begin, begin + length)
     if not stretches:  # a gap longer than `length`: continue behind it
         begin = await tables.next_start(key, begin)
         stretches = joined(await tables.pieces(key, begin, min(begin + length, size)), begin, begin + length)
     start, data = stretches[0] if stretches else (begin, b"")
-    return at_real_place(Output(start, data, size))
+    return at_real_place(StoredOutput(start, data, size))
 
 
-async def read_tails(tables: Tables, lengths: Mapping[Key, int]) -> dict[Key, Output]:
+async def read_tails(tables: Tables, lengths: Mapping[Key, int]) -> dict[Key, StoredOutput]:
     """Return the last stored bytes of each output, as many as `lengths` says, or fewer if there is a gap among them."""
     if not lengths:
         return {}
     held = await tables.tails(lengths)
-    found: dict[Key, Output] = {}
+    found: dict[Key, StoredOutput] = {}
     for key, length in lengths.items():
         size, pieces = held.get(key, (0, []))
         stretches = joined(pieces, max(size - length, 0), size)
         start, data = stretches[-1] if stretches else (size, b"")
-        found[key] = at_real_place(Output(start, data, size))
+        found[key] = at_real_place(StoredOutput(start, data, size))
     return found
 
 

@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.history.contract import LOOKED_AT, History, Output, Query, Slice, encode_cursor
+from dkronpy.history.contract import LOOKED_AT, History, Query, Slice, StoredOutput, encode_cursor
 from dkronpy.history.rules import deleted
 from dkronpy.model.execution import Execution
 
@@ -125,7 +125,7 @@ async def _containing(history: History, executions: Sequence[Execution], text: b
     ]
 
 
-async def _before(history: History, execution: Execution, end: Output, text: bytes) -> bool:
+async def _before(history: History, execution: Execution, end: StoredOutput, text: bytes) -> bool:
     """Whether `text` begins in the stored output before its `end`. Reads a part at a time."""
     place, seen = 0, b""
     while place < end.start + len(text) - 1:

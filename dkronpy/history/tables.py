@@ -7,7 +7,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, TypeVar
 
-from dkronpy.history.contract import LOOKED_AT, Acts, DayCount, Position, Query
+from dkronpy.history.contract import LOOKED_AT, AuditLog, DayCount, Position, Query
 from dkronpy.history.rules import LOWEST
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.figures import JobFigures
@@ -45,7 +45,7 @@ class Tables(ABC):
     A job's merge limit is the newest group up to which neighbouring skipped or missed fires are merged into one record.
     """
 
-    acts: Acts
+    acts: AuditLog
 
     # ---- executions
 

@@ -6,7 +6,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 
-class Kind(StrEnum):
+class ChangeKind(StrEnum):
     """Kinds of changes."""
 
     FIVE_FIELDS = "five_fields"
@@ -49,8 +49,8 @@ class Kind(StrEnum):
     """The job ran on one machine. Without tags, it runs on every node here."""
 
 
-class Change(NamedTuple):
+class ImportChange(NamedTuple):
     """One change to one job. `text` explains it to users."""
 
-    kind: Kind
+    kind: ChangeKind
     text: str

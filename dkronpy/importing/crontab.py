@@ -12,10 +12,10 @@ from functools import partial
 from itertools import takewhile
 from typing import Final, NamedTuple
 
-from dkronpy.importing.changes import Kind
+from dkronpy.importing.changes import ChangeKind
 from dkronpy.importing.crontab_times import REBOOT, cron_fires, read_times
 from dkronpy.importing.dump import Json
-from dkronpy.importing.mapped import Draft, Mapped, payload, program_name, shell_line
+from dkronpy.importing.mapped import JobDraft, Mapped, payload, program_name, shell_line
 from dkronpy.model.fields import MAX_TEXT
 from dkronpy.model.names import RECEIVERS, Names, spelled, told
 from dkronpy.schedule import ScheduleError, local_zone
@@ -103,13 +103,13 @@ def command_of(text: str) -> tuple[str, str]:
 def _jobs(crontab: Crontab, prefix: str, names: Names) -> Iterator[Mapped]:
     last = crontab.text.count("\n") + 1  # cron ignores a line that has no end
     for entry in entries(crontab.text):
-        draft = Draft("", "cron", f"{crontab.name}, line {entry.number}", wish=f"line-{entry.number}")
+        draft = JobDraft("", "cron", f"{crontab.name}, line {entry.number}", wish=f"line-{entry.number}")
         try:
             _job(entry, crontab, prefix, draft)
         except ValueError as error:
             draft.problem = f"{draft.place}: {error}"
         if entry.number == last:
-            draft.note(Kind.MEANING, "cron ignored this line, because it has no line end; here it runs")
+            draft.note(ChangeKind.MEANING, "cron ignored this line, because it has no line end; here it runs")
         draft.name = names.new(draft.wish)
         yield draft.done()
 
@@ -125,7 +125,7 @@ def _unquoted(text: str) -> str:
     return text[1:-1] if len(text) > 1 and text[0] == text[-1] and text[0] in "\"'" else text
 
 
-def _job(entry: Entry, crontab: Crontab, prefix: str, draft: Draft) -> None:
+def _job(entry: Entry, crontab: Crontab, prefix: str, draft: JobDraft) -> None:
     if _ASSIGNMENT.match(entry.line):
         raise ValueError("cron ignores this variable: remove what follows the closing quote, or close the quote")
     draft.schedule, *words = words_of(entry.line, int(crontab.system))
@@ -144,19 +144,19 @@ def _job(entry: Entry, crontab: Crontab, prefix: str, draft: Draft) -> None:
         _check_count(" ".join(words))
     if r"\\" in command:
         text = r"the command contains \\: cronie passes on both backslashes, as here, but Debian's cron only one"
-        draft.note(Kind.MEANING, text)
+        draft.note(ChangeKind.MEANING, text)
     _schedule(draft, entry.env)
     _run(draft, command, stdin if stdin.endswith("\n") or not stdin else f"{stdin}\n", user, entry.env)
 
 
-def _without_options(text: str, draft: Draft) -> str:
+def _without_options(text: str, draft: JobDraft) -> str:
     """Remove cronie's option before the command."""
     if not text.startswith("-"):
         return text
     option, *rest = text.split(None, 1)
     if option != "-n" or not rest or rest[0].startswith("-"):
         raise ValueError(f"{text[:40]!r} is not a command: the only option of cron before one is -n")
-    draft.note(Kind.MEANING, "-n made cronie mail the output only if the job failed")
+    draft.note(ChangeKind.MEANING, "-n made cronie mail the output only if the job failed")
     return rest[0]
 
 
@@ -170,7 +170,7 @@ def _check_count(text: str) -> None:
         )
 
 
-def _schedule(draft: Draft, env: dict[str, str]) -> None:
+def _schedule(draft: JobDraft, env: dict[str, str]) -> None:
     timezone = env.get("CRON_TZ", "")
     if timezone:
         try:
@@ -180,22 +180,23 @@ def _schedule(draft: Draft, env: dict[str, str]) -> None:
         draft.document["timezone"] = timezone
         if timezone != local_zone():
             text = f"CRON_TZ={timezone} sets the zone in cronie, as here; Debian's cron uses that of its machine"
-            draft.note(Kind.MEANING, text)
+            draft.note(ChangeKind.MEANING, text)
     elif draft.schedule != REBOOT:
-        draft.note(Kind.ZONE, "it has no time zone: cron used its machine's, and here it uses the server's")
+        draft.note(ChangeKind.ZONE, "it has no time zone: cron used its machine's, and here it uses the server's")
     if draft.schedule == REBOOT:
         draft.document["schedule"] = "@manually"
         draft.note(
-            Kind.NO_TIMES, "@reboot ran when the machine started, which has no equivalent here: it becomes @manually"
+            ChangeKind.NO_TIMES,
+            "@reboot ran when the machine started, which has no equivalent here: it becomes @manually",
         )
         return
     times = read_times(draft.schedule)
     draft.document["schedule"] = times.schedule
     for text in times.rewritten:
-        draft.note(Kind.FIELDS, text)
+        draft.note(ChangeKind.FIELDS, text)
     if times.drawn:
         draft.note(
-            Kind.CHANCE,
+            ChangeKind.CHANCE,
             f"{draft.schedule!r} changed whenever cron read it; here the time is derived from the job's name",
         )
     delay = env.get("RANDOM_DELAY") or "0"
@@ -204,14 +205,14 @@ def _schedule(draft: Draft, env: dict[str, str]) -> None:
     if int(delay):
         draft.document["spread"] = f"{int(delay)}m"
         draft.note(
-            Kind.CHANCE,
+            ChangeKind.CHANCE,
             f"RANDOM_DELAY={delay}: the delay changed when cron started; here it is derived from the job's name",
         )
     if not times.drawn and not int(delay):
         draft.source_fires = partial(cron_fires, draft.schedule, timezone or local_zone())
 
 
-def _run(draft: Draft, command: str, stdin: str, user: str, env: dict[str, str]) -> None:
+def _run(draft: JobDraft, command: str, stdin: str, user: str, env: dict[str, str]) -> None:
     shell = env.get("SHELL", "/bin/sh")
     variables = {"PATH": PATH, "SHELL": shell, **{key: env[key] for key in env if key not in _OWN}}
     before: list[str] = []
@@ -223,7 +224,7 @@ def _run(draft: Draft, command: str, stdin: str, user: str, env: dict[str, str])
         before.append(f"cd ~{user} || exit 1" if re.fullmatch(r"[a-z_][a-z0-9_.-]*", user) else 'cd "$HOME" || exit 1')
     else:
         text = "cron ran it as the crontab's owner in their home; here it runs as the agent's user in /: set --user"
-        draft.note(Kind.MEANING, text)
+        draft.note(ChangeKind.MEANING, text)
     line = command if shell in ("/bin/sh", "sh") else f"exec {shlex.quote(shell)} -c {shlex.quote(command)}"
     config = {**shell_line(line, variables, before=before), "clean_env": "true"}
     if user:
@@ -248,18 +249,18 @@ def _former(config: Json, *, path: bool) -> Json:
     }
 
 
-def _mail(draft: Draft, mailto: str) -> None:
+def _mail(draft: JobDraft, mailto: str) -> None:
     """If the job fails, notify those who got cron's mail."""
     fields = told(mailto)
     draft.document |= fields
     draft.only_new = RECEIVERS
     if address := fields.get("owner_email"):
         text = f"cron mailed all output to {address}; here they get a mail when the job fails and when it works again"
-        draft.note(Kind.MEANING, text)
+        draft.note(ChangeKind.MEANING, text)
     elif fields:
         draft.note(
-            Kind.MEANING, "MAILTO is empty, so nobody is notified if the job fails: change notify if that matters"
+            ChangeKind.MEANING, "MAILTO is empty, so nobody is notified if the job fails: change notify if that matters"
         )
     else:
         text = f"cron mailed the output to {mailto} on its machine; here it is stored"
-        draft.note(Kind.LEFT_OUT, f"{text}, and the default channels are notified if the job fails")
+        draft.note(ChangeKind.LEFT_OUT, f"{text}, and the default channels are notified if the job fails")

@@ -9,7 +9,7 @@ from itertools import islice, product
 from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo
 
-from dkronpy.importing.changes import Change, Kind
+from dkronpy.importing.changes import ChangeKind, ImportChange
 from dkronpy.importing.dump import Dialect
 from dkronpy.model.job import Hash
 from dkronpy.model.times import parse_rfc3339
@@ -161,11 +161,11 @@ _STARS: Final = ("*", "?")
 _PREFIX: Final = re.compile(r"(?:CRON_)?TZ=\S+\s+")
 
 
-def translated(schedule: str, timezone: str, dialect: Dialect, *, job: str, now: int) -> tuple[str, list[Change]]:
+def translated(schedule: str, timezone: str, dialect: Dialect, *, job: str, now: int) -> tuple[str, list[ImportChange]]:
     """Return the translated schedule and its changes. `job` is the name in Dkron. Raises ValueError for a schedule that
     Dkron itself rejects."""
     prefix = match[0] if dialect is Dialect.V4 and (match := _PREFIX.match(schedule)) else ""
-    text, changes = schedule[len(prefix) :].strip(), list[Change]()
+    text, changes = schedule[len(prefix) :].strip(), list[ImportChange]()
     if not text.startswith("@"):
         if not timezone and not prefix:
             changes.append(_zone_change())
@@ -175,33 +175,33 @@ def translated(schedule: str, timezone: str, dialect: Dialect, *, job: str, now:
     if name in NAMED:
         if dialect is Dialect.V4 and timezone:
             note = f"{name} used the time zone of Dkron's server; here it uses {timezone}"
-            changes.append(Change(Kind.NAMED_ZONE, note))
+            changes.append(ImportChange(ChangeKind.NAMED_ZONE, note))
         elif not timezone:
             changes.append(_zone_change())
     elif name == "@every":
         whole = format_duration(max(parse_duration(rest) // SECOND, 1) * SECOND)
         if parse_duration(whole) != parse_duration(rest):
-            changes.append(Change(Kind.FIELDS, f"{text} fired every {whole}, so it becomes @every {whole}"))
+            changes.append(ImportChange(ChangeKind.FIELDS, f"{text} fired every {whole}, so it becomes @every {whole}"))
             text = f"@every {whole}"
         note = f"{text} counted from the start of Dkron's server; here it counts from 1970, so restarts shift nothing"
-        changes.append(Change(Kind.EVERY, note))
+        changes.append(ImportChange(ChangeKind.EVERY, note))
     elif name == "@at" and parse_rfc3339(rest.strip()) <= now:
-        changes.append(Change(Kind.PAST, f"{text} has passed, so the job never fires, as in Dkron"))
+        changes.append(ImportChange(ChangeKind.PAST, f"{text} has passed, so the job never fires, as in Dkron"))
     return prefix + text, changes
 
 
-def _zone_change() -> Change:
+def _zone_change() -> ImportChange:
     note = f"it has no time zone: Dkron used its server's, and this server uses its own ({local_zone()})"
-    return Change(Kind.ZONE, note)
+    return ImportChange(ChangeKind.ZONE, note)
 
 
-def _fields(text: str, dialect: Dialect, job: str, changes: list[Change]) -> str:
+def _fields(text: str, dialect: Dialect, job: str, changes: list[ImportChange]) -> str:
     resolved = texts_of(text, dialect, job)
     given = text.split()
     if len(given) == 5:
         given.append("*")
         note = f"{text!r} begins with seconds, so it gets six fields; here, five fields begin with minutes"
-        changes.append(Change(Kind.FIVE_FIELDS, note))
+        changes.append(ImportChange(ChangeKind.FIVE_FIELDS, note))
     meant = [values_of(old, field, dialect) for old, field in zip(resolved, FIELDS, strict=True)]
     written = [
         old if "~" in old or _means(old, field, values) else _listed(values)
@@ -210,7 +210,9 @@ def _fields(text: str, dialect: Dialect, job: str, changes: list[Change]) -> str
     _fix_days(written, given, meant)
     for old, new, field in zip(given, written, FIELDS, strict=True):
         if old != new:
-            changes.append(Change(Kind.FIELDS, f"{field.name} {old!r} becomes {new!r}, which means the same"))
+            changes.append(
+                ImportChange(ChangeKind.FIELDS, f"{field.name} {old!r} becomes {new!r}, which means the same")
+            )
     return " ".join(written)
 
 

@@ -13,7 +13,7 @@ from dkronpy.dsari.config import parse
 from dkronpy.dsari.config_files import default_directory, read
 from dkronpy.dsari.jobs import Document, documents
 from dkronpy.dsari.values import Problem
-from dkronpy.importing.changes import Change, Kind
+from dkronpy.importing.changes import ChangeKind, ImportChange
 from dkronpy.importing.dsari_runs import RunCount
 from dkronpy.importing.dump import Json
 from dkronpy.importing.mapped import Mapped
@@ -186,23 +186,25 @@ def _retired(name: str, original: str) -> Mapped:
         "retention": _KEEP_ALL,
     }
     text = "it is no longer in dsari's configuration: a disabled job without a command keeps its runs"
-    return Mapped(name, document, _ORIGIN, changes=(Change(Kind.RETIRED, text),), only_new=tuple(document))
+    return Mapped(name, document, _ORIGIN, changes=(ImportChange(ChangeKind.RETIRED, text),), only_new=tuple(document))
 
 
 def _mapped(job: Document, tags: Mapping[str, str]) -> Mapped:
     document = {**job.value, "tags": dict(tags)} if tags else job.value
-    changes: list[Change] = []
+    changes: list[ImportChange] = []
     if job.name != job.original:
         text = f"{job.original!r} is not a valid name here: the job is named {job.name!r} and displayed as before"
-        changes.append(Change(Kind.NAME, text))
+        changes.append(ImportChange(ChangeKind.NAME, text))
     if not tags:
         changes.append(
-            Change(Kind.TARGET, "it ran on dsari's machine; here it runs on any server: use --tag to choose nodes")
+            ImportChange(
+                ChangeKind.TARGET, "it ran on dsari's machine; here it runs on any server: use --tag to choose nodes"
+            )
         )
     if "notify" in job.only_new and (address := job.value.get("owner_email")):
         text = f"MAILTO was only a variable for its commands; here {address} also gets a mail when the job fails"
-        changes.append(Change(Kind.MEANING, f"{text} and when it works again"))
+        changes.append(ImportChange(ChangeKind.MEANING, f"{text} and when it works again"))
     schedule = str(job.value["schedule"])
     if note := earlier_weekday(schedule, job.original):
-        changes.append(Change(Kind.MEANING, note))
+        changes.append(ImportChange(ChangeKind.MEANING, note))
     return Mapped(job.name, document, _ORIGIN, job.place, schedule, changes=tuple(changes), only_new=job.only_new)

@@ -176,7 +176,7 @@ Times = tuple[int, int, int]
 """When a run was due, started and ended (ns)."""
 
 
-class Run(NamedTuple):
+class DsariRun(NamedTuple):
     """One run. Times are in ns; `group` is `fire`, or some ns more if other runs of the job were due at that time."""
 
     job: str
@@ -225,9 +225,9 @@ class Runs:
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: TracebackType | None) -> None:
         self._database.close()
 
-    def of(self, job: str) -> Iterator[Run]:
+    def of(self, job: str) -> Iterator[DsariRun]:
         """Yield the runs of a job in the order in which they ended."""
-        yield from map(Run._make, self._database.execute(_SELECT, (job,)))
+        yield from map(DsariRun._make, self._database.execute(_SELECT, (job,)))
 
     def ended_before(self, job: str, time: int, *, failed: bool) -> int:
         """Return how many runs with this result ended before a time (ns)."""

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import IO, Any, Final, NamedTuple, cast
 
 from dkronpy.client import Client
-from dkronpy.importing.dsari_runs import Run, Runs
+from dkronpy.importing.dsari_runs import DsariRun, Runs
 from dkronpy.importing.dump import Json
 from dkronpy.importing.plan import BYTES_AT_ONCE, RUNS_AT_ONCE, parts
 from dkronpy.model.fields import SpecError
@@ -35,7 +35,7 @@ class OutputError(ValueError):
     """An output can't be read. The message names its file."""
 
 
-def output_size(data_dir: Path, run: Run, most: int | None) -> int:
+def output_size(data_dir: Path, run: DsariRun, most: int | None) -> int:
     """Return the size of a run's output. If that is more than `most`, any larger number will do, which saves unpacking
     the rest. Raises OutputError."""
     path = _find(data_dir, run)
@@ -49,7 +49,7 @@ def output_size(data_dir: Path, run: Run, most: int | None) -> int:
     return size
 
 
-def output_pieces(data_dir: Path, run: Run) -> Iterator[bytes]:
+def output_pieces(data_dir: Path, run: DsariRun) -> Iterator[bytes]:
     """Yield a run's output in pieces that fit into a request; nothing if there is none. Raises OutputError."""
     path = _find(data_dir, run)
     if not path:
@@ -62,7 +62,7 @@ def output_pieces(data_dir: Path, run: Run) -> Iterator[bytes]:
         raise OutputError(f"{path} can't be read: {error}") from error
 
 
-def _find(data_dir: Path, run: Run) -> str:
+def _find(data_dir: Path, run: DsariRun) -> str:
     """Return the path of a run's output; "" if there is none."""
     plain = f"{data_dir}/runs/{run.job}/{run.id}/output.txt"
     return next((plain + suffix for suffix in _SUFFIXES if os.path.isfile(plain + suffix)), "")
@@ -82,7 +82,7 @@ NODE: Final = "dsari"
 """The node name of imported runs."""
 
 
-def executions(run: Run, data_dir: Path | None) -> Iterator[Json]:
+def executions(run: DsariRun, data_dir: Path | None) -> Iterator[Json]:
     """Yield the execution, several times if its output needs more than one request. Raises OutputError."""
     found, _ = execution(run)
     if data_dir is None:
@@ -105,7 +105,7 @@ def executions(run: Run, data_dir: Path | None) -> Iterator[Json]:
         offset += len(piece)
 
 
-def execution(run: Run) -> tuple[Json, tuple[str, ...]]:
+def execution(run: DsariRun) -> tuple[Json, tuple[str, ...]]:
     """Return the execution without its output, and what is left out of it, because the server does not accept it."""
     found: Json = {
         "group": run.group,
@@ -246,7 +246,7 @@ class Transfer(NamedTuple):
     unreadable: list[str]
 
 
-def transfer(client: Client, job: str, runs: Iterable[Run], data_dir: Path | None) -> Transfer:
+def transfer(client: Client, job: str, runs: Iterable[DsariRun], data_dir: Path | None) -> Transfer:
     """Add the runs, which must come in the order in which they ended, to a job, except those that are there already."""
     unreadable: list[str] = []
     sent: set[int] = set()
@@ -274,10 +274,10 @@ def _there(client: Client, job: str) -> dict[int, int | None]:
     return {run["group"]: run["output_size"] if run["external_id"] else None for run in found}
 
 
-def _left(runs: Iterable[Run], there: Mapping[int, int | None]) -> Iterator[Run]:
+def _left(runs: Iterable[DsariRun], there: Mapping[int, int | None]) -> Iterator[DsariRun]:
     """Yield the runs that are not there, and before them as many others as fit into a request: the last request of an
     interrupted import may not have been carried out completely."""
-    last: deque[tuple[Run, int]] = deque()
+    last: deque[tuple[DsariRun, int]] = deque()
     total = 0
     for run in runs:
         if (size := there.get(run.group)) is None:

@@ -13,7 +13,7 @@ from itertools import chain, pairwise
 from typing import Any, Final
 
 from dkronpy.files.documents import Document, read_documents
-from dkronpy.importing.changes import Kind
+from dkronpy.importing.changes import ChangeKind
 from dkronpy.importing.dkron_schedules import NAMED, fires, translated
 from dkronpy.importing.dump import Dialect
 from dkronpy.importing.kubernetes_pods import (
@@ -25,7 +25,7 @@ from dkronpy.importing.kubernetes_pods import (
     text_at,
     whole_at,
 )
-from dkronpy.importing.mapped import ANY_AGE, Draft, Mapped, SourceFires, renamed
+from dkronpy.importing.mapped import ANY_AGE, JobDraft, Mapped, SourceFires, renamed
 from dkronpy.model.names import Names, is_made_from, name_for
 from dkronpy.model.scalars import text_of
 from dkronpy.model.units import SECOND, parse_duration
@@ -68,7 +68,7 @@ def read_cron_jobs(
         if manifest.get("kind") != "CronJob":
             others[str(manifest.get("kind") or "without a kind")[:80]] += 1
             continue
-        draft = Draft("", "Kubernetes", place)
+        draft = JobDraft("", "Kubernetes", place)
         try:
             _job(draft, manifest, names, runtime)
         except ValueError as error:
@@ -120,7 +120,7 @@ def _manifests(documents: Iterable[tuple[str, object]]) -> Iterator[tuple[str, O
             yield place, manifest
 
 
-def _job(draft: Draft, manifest: Object, names: Names, runtime: str) -> None:
+def _job(draft: JobDraft, manifest: Object, names: Names, runtime: str) -> None:
     metadata = object_at(manifest, "metadata")
     name = text_at(metadata, "name") or text_at(metadata, "generateName")
     if not name:
@@ -140,7 +140,7 @@ def _job(draft: Draft, manifest: Object, names: Names, runtime: str) -> None:
     fitting = {key: value for key, value in texts.items() if 0 < len(key) <= 1000 and len(value) <= 1000}
     if texts != fitting:
         draft.note(
-            Kind.LEFT_OUT,
+            ChangeKind.LEFT_OUT,
             f"some labels and annotations are too long and are not imported: {', '.join({*texts} - {*fitting})}",
         )
     draft.document["metadata"] = {**dict(list(fitting.items())[:90]), "imported_from": draft.place}
@@ -150,7 +150,7 @@ def _job(draft: Draft, manifest: Object, names: Names, runtime: str) -> None:
     note_left_out(draft, job, _JOB, "jobTemplate.spec.")
 
 
-def _when(draft: Draft, spec: Object) -> None:
+def _when(draft: JobDraft, spec: Object) -> None:
     schedule, zone = text_at(spec, "schedule"), text_at(spec, "timeZone")
     draft.schedule = schedule
     if match := re.match(r"(?:CRON_)?TZ=(\S+)\s+(.*)", schedule, re.DOTALL):
@@ -159,7 +159,7 @@ def _when(draft: Draft, spec: Object) -> None:
         raise ValueError("spec.schedule: is missing")
     if not zone:
         zone = "UTC"
-        draft.note(Kind.ZONE, "it has no timeZone: the controller used its own, usually UTC, so it becomes UTC")
+        draft.note(ChangeKind.ZONE, "it has no timeZone: the controller used its own, usually UTC, so it becomes UTC")
     if known_zone(zone) is None:
         raise ValueError(f"spec.timeZone: there is no time zone {zone[:64]!r}: {advice(zone[:64])}")
     named = schedule.startswith("@")
@@ -172,7 +172,7 @@ def _when(draft: Draft, spec: Object) -> None:
         text, changes = translated(full, zone, Dialect.V4, job=draft.name, now=0)
     except ValueError as error:
         raise ValueError(f"spec.schedule: {error}") from error
-    draft.changes += [change for change in changes if change.kind is not Kind.NAMED_ZONE]
+    draft.changes += [change for change in changes if change.kind is not ChangeKind.NAMED_ZONE]
     draft.document |= {"schedule": text.removeprefix("0 ") if not named else text, "timezone": zone}
     if not schedule.startswith("@every"):
         draft.source_fires = _source_fires(full, zone, draft.name)
@@ -183,7 +183,7 @@ def _source_fires(schedule: str, zone: str, name: str) -> SourceFires:
     return lambda after, count: fires(fields, zone, Dialect.V4, job=name, after=after, count=count)
 
 
-def _policies(draft: Draft, spec: Object, job: Object) -> None:
+def _policies(draft: JobDraft, spec: Object, job: Object) -> None:
     policy = text_at(spec, "concurrencyPolicy") or "Allow"
     if policy not in _POLICIES:
         raise ValueError(f"spec.concurrencyPolicy: {policy!r} must be one of {', '.join(_POLICIES)}")
@@ -194,7 +194,7 @@ def _policies(draft: Draft, spec: Object, job: Object) -> None:
         # A waiting run has no deadline here.
         concurrency = "forbid"
         late = f"Forbid started a fire up to {deadline} s late when the earlier run had ended"
-        draft.note(Kind.MEANING, f"{late} (startingDeadlineSeconds); here it is skipped")
+        draft.note(ChangeKind.MEANING, f"{late} (startingDeadlineSeconds); here it is skipped")
     retries = whole_at(job, "backoffLimit")
     draft.document |= {
         "concurrency": concurrency,
@@ -204,10 +204,10 @@ def _policies(draft: Draft, spec: Object, job: Object) -> None:
         "disabled": boolean_at(spec, "suspend"),
     }
     if retries is not None and retries > 100:
-        draft.note(Kind.MEANING, f"backoffLimit: {retries} becomes 100 retries, the maximum")
+        draft.note(ChangeKind.MEANING, f"backoffLimit: {retries} becomes 100 retries, the maximum")
 
 
-def _pauses(draft: Draft, span: int) -> bool:
+def _pauses(draft: JobDraft, span: int) -> bool:
     """Whether more than `span` (ns) can lie between two fires, judged by the first ones after 1970."""
     if draft.source_fires is None:
         return parse_duration(draft.schedule.rpartition(" ")[2]) > span

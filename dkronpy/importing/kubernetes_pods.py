@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from typing import Any, Final, cast
 
 from dkronpy.files.documents import with_texts
-from dkronpy.importing.changes import Kind
+from dkronpy.importing.changes import ChangeKind
 from dkronpy.importing.dump import Json
-from dkronpy.importing.mapped import Draft, argument_list
+from dkronpy.importing.mapped import JobDraft, argument_list
 from dkronpy.model.fields import check_env_name
 from dkronpy.model.scalars import text_of
 
@@ -65,11 +65,11 @@ def whole_at(source: Object, key: str) -> int | None:
     return int(found.partition(".")[0]) if found else None
 
 
-def note_left_out(draft: Draft, section: Object, known: frozenset[str], path: str) -> None:
+def note_left_out(draft: JobDraft, section: Object, known: frozenset[str], path: str) -> None:
     """Report the fields of an object that are not imported."""
     for key, value in section.items():
         if key not in known and value not in (None, [], {}) and _DEFAULTS.get(key) != value:
-            draft.note(Kind.LEFT_OUT, f"{path}{key} is not imported")
+            draft.note(ChangeKind.LEFT_OUT, f"{path}{key} is not imported")
 
 
 # ---- Turns the pod of a CronJob into what a job runs: a Job in the cluster, or a command on the node.
@@ -81,7 +81,7 @@ _POD: Final = frozenset({"containers", "restartPolicy", "terminationGracePeriodS
 _CONTAINER: Final = frozenset({"name", "image", "command", "args", "env", "workingDir"})
 
 
-def add_executor(draft: Draft, job_template: Object, namespace: str, runtime: str) -> None:
+def add_executor(draft: JobDraft, job_template: Object, namespace: str, runtime: str) -> None:
     """Add the executor and its config to a job. Without a runtime, it is a command if the pod has just one. Raises
     ValueError."""
     job = object_at(job_template, "spec", "spec.jobTemplate.")
@@ -94,16 +94,18 @@ def add_executor(draft: Draft, job_template: Object, namespace: str, runtime: st
     elif not runtime and (len(containers) > 1 or not containers[0].get("command")):
         executor, config = CLUSTER, _in_cluster(job_template, namespace)
         why = "it has several containers" if len(containers) > 1 else "its command is inside its image"
-        draft.note(Kind.MEANING, f"{why}, so it still runs in the cluster: its nodes must be agents there")
+        draft.note(ChangeKind.MEANING, f"{why}, so it still runs in the cluster: its nodes must be agents there")
     else:
         executor, config = "shell", _on_node(draft, pod, runtime)
     if (limit := whole_at(job, "activeDeadlineSeconds")) is not None:
         config["timeout"] = f"{limit}s"
-        draft.note(Kind.MEANING, "activeDeadlineSeconds limited all attempts together; here it limits each one")
+        draft.note(ChangeKind.MEANING, "activeDeadlineSeconds limited all attempts together; here it limits each one")
     grace = whole_at(pod, "terminationGracePeriodSeconds")
     config["kill_grace"] = f"{30 if grace is None else grace}s"
     if text_at(pod, "restartPolicy") == "OnFailure":
-        draft.note(Kind.MEANING, "restartPolicy: OnFailure restarted the container in its pod; here it is a retry")
+        draft.note(
+            ChangeKind.MEANING, "restartPolicy: OnFailure restarted the container in its pod; here it is a retry"
+        )
     draft.document |= {"executor": executor, "executor_config": config}
 
 
@@ -125,7 +127,7 @@ def _metadata(source: Object) -> Json:
     return {key: metadata[key] for key in ("labels", "annotations") if metadata.get(key)}
 
 
-def _on_node(draft: Draft, pod: Object, runtime: str) -> Json:
+def _on_node(draft: JobDraft, pod: Object, runtime: str) -> Json:
     containers = objects_at(pod, "containers")
     if len(containers) != 1:
         fix = "use --runtime kubernetes to keep them all"
@@ -147,7 +149,7 @@ def _on_node(draft: Draft, pod: Object, runtime: str) -> Json:
         if folder:
             config["cwd"] = folder
         draft.note(
-            Kind.MEANING,
+            ChangeKind.MEANING,
             f"it ran in the image {image}; here the command must be installed on the nodes, unless you set --runtime",
         )
     note_left_out(draft, pod, _POD, "template.spec.")
@@ -155,7 +157,7 @@ def _on_node(draft: Draft, pod: Object, runtime: str) -> Json:
     return config
 
 
-def _env(draft: Draft, container: Object) -> dict[str, str]:
+def _env(draft: JobDraft, container: Object) -> dict[str, str]:
     env: dict[str, str] = {}
     for index, entry in enumerate(objects_at(container, "env")):
         name = text_at(entry, "name")
@@ -165,7 +167,9 @@ def _env(draft: Draft, container: Object) -> dict[str, str]:
             raise ValueError(f"template.spec.containers[0].env[{index}].name: {error}") from error
         if "valueFrom" in entry:
             source = next(iter(object_at(entry, "valueFrom")), "nothing")
-            draft.note(Kind.LEFT_OUT, f"env {name} came from {source}, which the import can't read: set it yourself")
+            draft.note(
+                ChangeKind.LEFT_OUT, f"env {name} came from {source}, which the import can't read: set it yourself"
+            )
         else:
             env[name] = _replaced(text_at(entry, "value"), env)
     return env

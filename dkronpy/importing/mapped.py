@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from dkronpy.importing.changes import Change, Kind
+from dkronpy.importing.changes import ChangeKind, ImportChange
 from dkronpy.importing.dump import Json
 from dkronpy.model.executors import parse
 from dkronpy.model.fields import check_env_name
@@ -46,7 +46,7 @@ class Mapped:
     schedule: str = ""
     """The schedule as written in the source."""
     executions: tuple[Json, ...] = ()
-    changes: tuple[Change, ...] = ()
+    changes: tuple[ImportChange, ...] = ()
     problem: str = ""
     source_fires: SourceFires | None = None
     """None if the source's fires can't be computed: they are random, or follow another event."""
@@ -62,7 +62,7 @@ class Mapped:
 
 
 @dataclass
-class Draft:
+class JobDraft:
     """Collects the fields of a `Mapped` job step by step."""
 
     name: str
@@ -70,16 +70,16 @@ class Draft:
     place: str
     schedule: str = ""
     document: Json = field(default_factory=dict[str, object])
-    changes: list[Change] = field(default_factory=list[Change])
+    changes: list[ImportChange] = field(default_factory=list[ImportChange])
     source_fires: SourceFires | None = None
     problem: str = ""
     only_new: tuple[str, ...] = ()
     wish: str = ""
     former_config: Json | None = None
 
-    def note(self, kind: Kind, text: str) -> None:
+    def note(self, kind: ChangeKind, text: str) -> None:
         """Add a change."""
-        self.changes.append(Change(kind, text))
+        self.changes.append(ImportChange(kind, text))
 
     def done(self) -> Mapped:
         fields: dict[str, Any] = {**vars(self), "document": {}, "changes": ()}
@@ -95,7 +95,7 @@ def targeted(job: Mapped, tags: Mapping[str, str]) -> Mapped:
     if tags:
         return replace(job, document={**job.document, "tags": dict(tags)})
     text = "it ran on one machine, but without tags it runs on every node here: use --tag to choose nodes"
-    return replace(job, changes=(*job.changes, Change(Kind.TARGET, text)))
+    return replace(job, changes=(*job.changes, ImportChange(ChangeKind.TARGET, text)))
 
 
 def renamed(job: Mapped, name: str) -> Mapped:

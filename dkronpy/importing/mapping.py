@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
-from dkronpy.importing.changes import Change, Kind
+from dkronpy.importing.changes import ChangeKind, ImportChange
 from dkronpy.importing.dkron_schedules import fires, translated
 from dkronpy.importing.dump import Dialect, Dump, Json, dialect_of
 from dkronpy.importing.mapped import Mapped, SourceFires
@@ -113,18 +113,19 @@ def _source_fires(source: Json, dialect: Dialect) -> SourceFires:
     return read
 
 
-def _job(source: Json, dialect: Dialect, names: frozenset[str], now: int) -> tuple[Json, list[Change]]:
+def _job(source: Json, dialect: Dialect, names: frozenset[str], now: int) -> tuple[Json, list[ImportChange]]:
     """Return a job's document and its changes. Raises ValueError, which names the field."""
     original = _text(source, "name")
     name = name_for(original)
-    changes: list[Change] = []
+    changes: list[ImportChange] = []
     document: Json = {"name": name} | {key: source[key] for key in _KEPT if source.get(key) is not None}
     if name != original:
         document["displayname"] = document.get("displayname") or original
         document["hash_id"] = original
         changes.append(
-            Change(
-                Kind.NAME, f"{original!r} is not a valid name here: the job is named {name!r} and displayed as before"
+            ImportChange(
+                ChangeKind.NAME,
+                f"{original!r} is not a valid name here: the job is named {name!r} and displayed as before",
             )
         )
     parent, schedule = _text(source, "parent_job"), _text(source, "schedule")
@@ -133,7 +134,9 @@ def _job(source: Json, dialect: Dialect, names: frozenset[str], now: int) -> tup
     elif parent:
         document["schedule"] = "@manually"
         changes.append(
-            Change(Kind.PARENT, f"its parent {parent!r} does not exist, so nothing starts it: it becomes @manually")
+            ImportChange(
+                ChangeKind.PARENT, f"its parent {parent!r} does not exist, so nothing starts it: it becomes @manually"
+            )
         )
     else:
         try:
@@ -151,15 +154,19 @@ def _job(source: Json, dialect: Dialect, names: frozenset[str], now: int) -> tup
         processor: {key: _as_text(value) for key, value in _map(config, processor).items() if key != "reporting_node"}
         for processor, config in _map(source.get("processors"), "processors").items()
     }
-    changes += [Change(Kind.PROCESSOR, f"{field}: {problem}") for field, problem in check(document["processors"])]
+    changes += [
+        ImportChange(ChangeKind.PROCESSOR, f"{field}: {problem}") for field, problem in check(document["processors"])
+    ]
     if source.get("executor") == "http" and not _texts(source, "executor_config").get("expectCode"):
-        changes.append(Change(Kind.CODES, "without expectCode, every HTTP status was a success; here only 2xx is"))
+        changes.append(
+            ImportChange(ChangeKind.CODES, "without expectCode, every HTTP status was a success; here only 2xx is")
+        )
     return document, changes
 
 
-def _tags(tags: Mapping[str, str], dialect: Dialect) -> tuple[dict[str, str], list[Change]]:
+def _tags(tags: Mapping[str, str], dialect: Dialect) -> tuple[dict[str, str], list[ImportChange]]:
     written: dict[str, str] = {}
-    changes: list[Change] = []
+    changes: list[ImportChange] = []
     counted = 0
     for key, value in tags.items():
         text, *rest = value.split(":")
@@ -169,21 +176,25 @@ def _tags(tags: Mapping[str, str], dialect: Dialect) -> tuple[dict[str, str], li
         elif len(rest) == 1 and dialect is Dialect.V1 and rest[0] in ("", "0"):
             written[key] = text
             changes.append(
-                Change(Kind.COUNT, f"tag {key}: {value!r} selected all matching nodes, so it becomes {text!r}")
+                ImportChange(
+                    ChangeKind.COUNT, f"tag {key}: {value!r} selected all matching nodes, so it becomes {text!r}"
+                )
             )
         elif rest and dialect is Dialect.V4 and len(rest) > 1:
             written[key] = text
             changes.append(
-                Change(Kind.COUNT, f"tag {key}: Dkron only used the {text!r} of {value!r}, so it becomes {text!r}")
+                ImportChange(
+                    ChangeKind.COUNT, f"tag {key}: Dkron only used the {text!r} of {value!r}, so it becomes {text!r}"
+                )
             )
         elif rest:
             raise ValueError(f"tags.{key}: {value!r} has an invalid count: write a number from 1")
         elif dialect is Dialect.V1 and _PATTERN.search(value):
             text = f"tag {key}: {value!r} was a regular expression; here it only matches nodes with exactly this value"
-            changes.append(Change(Kind.PATTERN, text))
+            changes.append(ImportChange(ChangeKind.PATTERN, text))
     if counted > 1 and dialect is Dialect.V1:
         text = "several tags have counts: Dkron applied them to one list of nodes, but here the smallest one applies"
-        changes.append(Change(Kind.COUNT, text))
+        changes.append(ImportChange(ChangeKind.COUNT, text))
     return written, changes
 
 

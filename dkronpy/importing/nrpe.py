@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from dkronpy.files.text import FormatError, read_text
-from dkronpy.importing.changes import Kind
-from dkronpy.importing.mapped import Draft, Mapped, shell_line
+from dkronpy.importing.changes import ChangeKind
+from dkronpy.importing.mapped import JobDraft, Mapped, shell_line
 from dkronpy.model.names import Names
 from dkronpy.model.units import format_duration
 from dkronpy.schedule.parser import interval_of
@@ -78,7 +78,7 @@ def _common(settings: dict[str, _Line]) -> dict[str, str]:
 def _job(
     name: str, line: _Line, settings: dict[str, _Line], common: dict[str, str], options: Options, job: str
 ) -> Mapped:
-    draft = Draft(job, "NRPE", line.place, f"(Nagios calls {name})")
+    draft = JobDraft(job, "NRPE", line.place, f"(Nagios calls {name})")
     prefix = settings.get("command_prefix")
     command = f"{prefix.value} {line.value}" if prefix else line.value
     if any(match[1].startswith("ARG") for match in _MACRO.finditer(command)):
@@ -86,10 +86,11 @@ def _job(
             f"{line.place}: Nagios sends the values of $ARG1$ and the like with each call: write them into the command"
         )
         return draft.done()
-    draft.note(Kind.MEANING, f"Nagios decided when it ran; here it runs {options.schedule} (--schedule)")
+    draft.note(ChangeKind.MEANING, f"Nagios decided when it ran; here it runs {options.schedule} (--schedule)")
     if command.count("$") % 2 and not command.endswith("$"):
         draft.note(
-            Kind.MEANING, "NRPE adds a $ at the end, because the command has an odd number of them; here it doesn't"
+            ChangeKind.MEANING,
+            "NRPE adds a $ at the end, because the command has an odd number of them; here it doesn't",
         )
     command = _MACRO.sub(lambda match: match[0] if match[1] else "$", command)
     draft.document |= {

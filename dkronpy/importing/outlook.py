@@ -12,7 +12,7 @@ import msgspec
 
 from dkronpy.client import Client, NotFound
 from dkronpy.executors.found import installed
-from dkronpy.importing.changes import Change, Kind
+from dkronpy.importing.changes import ChangeKind, ImportChange
 from dkronpy.importing.mapped import Mapped
 from dkronpy.model.calendar import Calendar, CalendarRecord, CalendarRevision
 from dkronpy.model.executors import BUILT_IN, EXTERNAL, share
@@ -62,7 +62,7 @@ def _compared(job: Mapped, executor: str, nodes: dict[str, Sequence[str]]) -> Ma
         return job
     if executor in nodes:
         text = f"no node can run {executor} yet: see what it needs there in docs/executors.md"
-        return replace(job, changes=(*job.changes, Change(Kind.MISSING, text)))
+        return replace(job, changes=(*job.changes, ImportChange(ChangeKind.MISSING, text)))
     fix = "install a package that has it on a node, or create the job with another executor"
     return replace(job, problem=f"executor: there is no {executor!r} here: {fix}")
 

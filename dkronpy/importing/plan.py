@@ -14,7 +14,7 @@ from zoneinfo import ZoneInfo
 from dkronpy.api.definitions import checked_job, reference_errors
 from dkronpy.client import Client, Job
 from dkronpy.executors.found import installed
-from dkronpy.importing.changes import Change, Kind
+from dkronpy.importing.changes import ChangeKind, ImportChange
 from dkronpy.importing.dump import Json
 from dkronpy.importing.mapped import PLACE, Mapped
 from dkronpy.importing.outlook import COUNT, Fire, FiresHere, with_executors
@@ -159,7 +159,9 @@ def _note_missing(client: Client, made: Iterable[Plan]) -> None:
     calendars = {calendar["name"] for calendar in client.calendars()}
     channels = {channel["name"] for channel in client.channels()}
     for plan, job in naming:
-        missing = tuple(Change(Kind.MISSING, text) for _, text in reference_errors(job, calendars, channels))
+        missing = tuple(
+            ImportChange(ChangeKind.MISSING, text) for _, text in reference_errors(job, calendars, channels)
+        )
         plan.job = dataclasses.replace(plan.job, changes=(*plan.job.changes, *missing))
 
 

@@ -10,8 +10,8 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
-from dkronpy.importing.changes import Kind
-from dkronpy.importing.mapped import ANY_AGE, Draft, Mapped, SourceFires
+from dkronpy.importing.changes import ChangeKind
+from dkronpy.importing.mapped import ANY_AGE, JobDraft, Mapped, SourceFires
 from dkronpy.importing.oncalendar import Calendar, parse_calendar
 from dkronpy.importing.unit_commands import Specifiers
 from dkronpy.importing.unit_files import (
@@ -56,7 +56,7 @@ def read_timers(paths: Iterable[Path], prefix: str, now: int) -> list[Mapped]:
         if unit in seen:
             continue
         seen.add(unit)
-        draft = Draft(names.new(given.stem), "systemd", str(path))
+        draft = JobDraft(names.new(given.stem), "systemd", str(path))
         try:
             if given.suffix != ".timer":
                 raise UnitError(f"{given} is not a timer: name files that end with .timer")
@@ -70,7 +70,7 @@ def read_timers(paths: Iterable[Path], prefix: str, now: int) -> list[Mapped]:
     return found
 
 
-def _job(draft: Draft, timer: Unit, folders: Sequence[Path], now: int) -> None:
+def _job(draft: JobDraft, timer: Unit, folders: Sequence[Path], now: int) -> None:
     if not timer.sections.get("Timer"):
         raise UnitError(f"{timer.path} has no settings in a section [Timer]: write that line above them")
     expand = Specifiers(timer.name, timer.path)
@@ -103,7 +103,7 @@ def _service(timer: Unit, folders: Sequence[Path], expand: Specifiers) -> Unit:
     raise UnitError(f"{timer.path}: can't find {name}, which the timer starts: put it in the same directory")
 
 
-def _when(draft: Draft, timer: Unit, expand: Specifiers, now: int) -> None:
+def _when(draft: JobDraft, timer: Unit, expand: Specifiers, now: int) -> None:
     settings = {key: found for key in TIMES if (found := timer.all("Timer", key))}
     draft.schedule = "; ".join(f"{one.key}={one.text}" for found in settings.values() for one in found)
     if not settings and not any(_is_true(timer, key) for key in _EVENTS):
@@ -111,16 +111,19 @@ def _when(draft: Draft, timer: Unit, expand: Specifiers, now: int) -> None:
     calendars = [one.read(lambda text: parse_calendar(bare(expand(text)))) for one in settings.get("OnCalendar", ())]
     entries = [(text, calendar.zone) for calendar in calendars for text in calendar.schedules(now)]
     if calendars and not any(calendar.fires(now, 1) for calendar in calendars):
-        draft.note(Kind.PAST, "all times of its OnCalendar have passed, so the job never fires, as in systemd")
+        draft.note(ChangeKind.PAST, "all times of its OnCalendar have passed, so the job never fires, as in systemd")
     elif not all(calendar.zone for calendar in calendars):
         text = f"it has no time zone: systemd used its machine's, and this server uses its own ({local_zone()})"
-        draft.note(Kind.ZONE, text)
+        draft.note(ChangeKind.ZONE, text)
     repeats = [one for key in _REPEATS for one in settings.get(key, ())]
     entries += [(_every(draft, one), "") for one in repeats]
     starts = [key for key in _STARTS if key in settings]
     if starts:
         text = f"{', '.join(starts)}: jobs can't run when the machine, systemd or a timer starts"
-        draft.note(Kind.LEFT_OUT if entries else Kind.NO_TIMES, text if entries else f"{text}: it becomes @manually")
+        draft.note(
+            ChangeKind.LEFT_OUT if entries else ChangeKind.NO_TIMES,
+            text if entries else f"{text}: it becomes @manually",
+        )
     if len(entries) > 1:
         draft.document["schedules"] = [{"schedule": text, "timezone": zone} for text, zone in entries]
     else:
@@ -137,18 +140,18 @@ def _source_fires(calendars: Sequence[Calendar]) -> SourceFires:
     return lambda after, count: sorted({time for one in calendars for time in one.fires(after, count)})[:count]
 
 
-def _every(draft: Draft, setting: Setting) -> str:
+def _every(draft: JobDraft, setting: Setting) -> str:
     """Return an interval that counts from 1970 for one that counts from the unit."""
     span = max(setting.read(time_span) // SECOND, 1) * SECOND
     since = "the last start" if setting.key == "OnUnitActiveSec" else "the end of the last run"
     shown = f"{setting.key}={setting.text}"
     draft.note(
-        Kind.EVERY, f"{shown} counted from {since}; here it counts from 1970, so runs and restarts shift nothing"
+        ChangeKind.EVERY, f"{shown} counted from {since}; here it counts from 1970, so runs and restarts shift nothing"
     )
     return f"@every {format_duration(span)}"
 
 
-def _delays(draft: Draft, timer: Unit) -> bool:
+def _delays(draft: JobDraft, timer: Unit) -> bool:
     """Set `spread`. Return whether there is one."""
     spans = {
         key: timer.last("Timer", key, "0").read(time_span) // SECOND * SECOND
@@ -159,10 +162,13 @@ def _delays(draft: Draft, timer: Unit) -> bool:
         draft.document["spread"] = format_duration(sum(spans.values()))
         fixed = keys == ["RandomizedOffsetSec"] or _is_true(timer, "FixedRandomDelay")
         how = "depended on the timer and the machine" if fixed else "changed for each fire"
-        draft.note(Kind.CHANCE, f"{' and '.join(keys)} {how}; here it is derived from the job's name and never changes")
+        draft.note(
+            ChangeKind.CHANCE, f"{' and '.join(keys)} {how}; here it is derived from the job's name and never changes"
+        )
     if accuracy := timer.last("Timer", "AccuracySec").text:
         draft.note(
-            Kind.MEANING, f"AccuracySec={accuracy} let systemd start it later to save power; here it starts on time"
+            ChangeKind.MEANING,
+            f"AccuracySec={accuracy} let systemd start it later to save power; here it starts on time",
         )
     return bool(keys)
 

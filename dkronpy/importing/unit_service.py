@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from dkronpy.files.text import FormatError, read_text
-from dkronpy.importing.changes import Kind
-from dkronpy.importing.mapped import Draft, argument_list, shell_line
+from dkronpy.importing.changes import ChangeKind
+from dkronpy.importing.mapped import JobDraft, argument_list, shell_line
 from dkronpy.importing.unit_commands import VARIABLE, Command, Specifiers, commands_of, splits_alike
 from dkronpy.importing.unit_files import Unit, UnitError, bare, owner_of, split_words, time_span
 from dkronpy.model.units import format_duration
@@ -68,7 +68,7 @@ _HARMLESS: Final = frozenset({"Description", "Documentation", "SourcePath"})
 """Settings that are only information for people."""
 
 
-def add_service(draft: Draft, service: Unit) -> None:
+def add_service(draft: JobDraft, service: Unit) -> None:
     """Add what the service runs, and report the settings that have no equivalent. Raises UnitError."""
     expand = Specifiers(service.name, service.path)
     before: list[str] = []
@@ -83,7 +83,8 @@ def add_service(draft: Draft, service: Unit) -> None:
         raise UnitError(f"{service.path} has no ExecStart, so there is nothing to run")
     for word in (word for command in commands for word in command.dropped):
         draft.note(
-            Kind.MEANING, f"systemd drops the argument {word!r}, because it is not a variable's name; so does the job"
+            ChangeKind.MEANING,
+            f"systemd drops the argument {word!r}, because it is not a variable's name; so does the job",
         )
     if reading:
         before.append("set -a")  # exports what the files set
@@ -99,7 +100,7 @@ def add_service(draft: Draft, service: Unit) -> None:
         config["su"] = account
     for marks in sorted({command.privileged for command in commands if command.privileged}):
         text = f"'{marks}' before a command disabled some of the unit's settings for it; here they all apply"
-        draft.note(Kind.LEFT_OUT, f"{text}, so it runs as {account} instead of root" if account else text)
+        draft.note(ChangeKind.LEFT_OUT, f"{text}, so it runs as {account} instead of root" if account else text)
     config["clean_env"] = "true"
     _limits(draft, service, config)
     draft.document |= {"executor": "shell", "executor_config": config}
@@ -109,19 +110,19 @@ def add_service(draft: Draft, service: Unit) -> None:
     report_left_out(draft, service, "Service", _KNOWN.union(_in_order(service)))
 
 
-def _account(draft: Draft, service: Unit, expand: Specifiers) -> str:
+def _account(draft: JobDraft, service: Unit, expand: Specifiers) -> str:
     """Return the user, and the group if the service names one; empty for the agent's."""
     user, group = (service.last("Service", key).read(lambda text: bare(expand(text))) for key in ("User", "Group"))
     if not user and (owner := owner_of(service.path.parent.absolute())):
         user = owner.pw_name
     if not user:
         ran = f"it ran as systemd's user, usually root{f' with the group {group}' if group else ''}"
-        draft.note(Kind.MEANING, f"without User=, {ran}; here it runs as the agent's user")
+        draft.note(ChangeKind.MEANING, f"without User=, {ran}; here it runs as the agent's user")
         return ""
     return f"{user}:{group}" if group else user
 
 
-def _environment(draft: Draft, service: Unit, expand: Specifiers) -> dict[str, str]:
+def _environment(draft: JobDraft, service: Unit, expand: Specifiers) -> dict[str, str]:
     """Return the variables of `Environment=`."""
     env: dict[str, str] = {}
     for setting in service.all("Service", "Environment"):
@@ -134,11 +135,11 @@ def _environment(draft: Draft, service: Unit, expand: Specifiers) -> dict[str, s
                 ignored.append(word)
         if ignored:
             why = "a comment needs a line of its own" if "#" in ignored else "it is not NAME=value"
-            draft.note(Kind.LEFT_OUT, f"{setting.place}: systemd ignores {' '.join(ignored)[:80]!r}: {why}")
+            draft.note(ChangeKind.LEFT_OUT, f"{setting.place}: systemd ignores {' '.join(ignored)[:80]!r}: {why}")
     return env
 
 
-def _environment_files(draft: Draft, service: Unit, expand: Specifiers) -> tuple[list[str], dict[str, str]]:
+def _environment_files(draft: JobDraft, service: Unit, expand: Specifiers) -> tuple[list[str], dict[str, str]]:
     """Return lines that read the files of `EnvironmentFile=`, and the variables in them on this machine."""
     lines: list[str] = []
     known: dict[str, str] = {}
@@ -148,9 +149,9 @@ def _environment_files(draft: Draft, service: Unit, expand: Specifiers) -> tuple
         if line := shell_line_for(name):
             lines.append(line)
             known |= variables(Path(name.removeprefix("-")))
-            draft.note(Kind.MEANING, f"{shown}: each run reads it on its node with a shell, as the job's user")
+            draft.note(ChangeKind.MEANING, f"{shown}: each run reads it on its node with a shell, as the job's user")
         else:
-            draft.note(Kind.LEFT_OUT, f"{shown} is not imported: name one file by its whole path")
+            draft.note(ChangeKind.LEFT_OUT, f"{shown} is not imported: name one file by its whole path")
     return lines, known
 
 
@@ -173,10 +174,12 @@ def _in_order(service: Unit) -> tuple[str, ...]:
     return ("ExecStartPre", "ExecStart", *after)
 
 
-def _limits(draft: Draft, service: Unit, config: dict[str, Any]) -> None:
+def _limits(draft: JobDraft, service: Unit, config: dict[str, Any]) -> None:
     kind = service.last("Service", "Type", "simple").text
     if kind not in ("simple", "exec", "oneshot", "idle"):
-        draft.note(Kind.MEANING, f"Type={kind}: here the run ends with its command, even if other processes continue")
+        draft.note(
+            ChangeKind.MEANING, f"Type={kind}: here the run ends with its command, even if other processes continue"
+        )
     start, stop = (
         service.last("Service", key) if service.all("Service", key) else service.last("Service", "TimeoutSec")
         for key in ("TimeoutStartSec", "TimeoutStopSec")
@@ -190,15 +193,15 @@ def _limits(draft: Draft, service: Unit, config: dict[str, Any]) -> None:
     if match := re.fullmatch(r"(\d+)([KMGT]?)", memory, re.ASCII):
         config["mem_limit"] = f"{match[1]}{match[2]}B"
     elif memory not in ("", "infinity"):
-        draft.note(Kind.LEFT_OUT, f"MemoryMax={memory} is not imported: here, a limit must be a number of bytes")
+        draft.note(ChangeKind.LEFT_OUT, f"MemoryMax={memory} is not imported: here, a limit must be a number of bytes")
 
 
-def report_left_out(draft: Draft, unit: Unit, section: str, known: frozenset[str]) -> None:
+def report_left_out(draft: JobDraft, unit: Unit, section: str, known: frozenset[str]) -> None:
     """Report the unit's settings that have no equivalent; those in `section` have one if they are in `known`."""
     for name, settings in ((section, unit.sections.get(section, {})), ("Unit", unit.sections.get("Unit", {}))):
         for key, found in settings.items():
             if key not in known and key not in _HARMLESS and found and not key.startswith("X-"):
                 values = " ".join(setting.text for setting in found)
-                draft.note(Kind.LEFT_OUT, f"[{name}] {key}={values[:80]} is not imported")
+                draft.note(ChangeKind.LEFT_OUT, f"[{name}] {key}={values[:80]} is not imported")
     for text in unit.ignored:
-        draft.note(Kind.LEFT_OUT, text)
+        draft.note(ChangeKind.LEFT_OUT, text)

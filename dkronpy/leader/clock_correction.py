@@ -13,7 +13,7 @@ from typing import TypeVar
 import msgspec
 
 from dkronpy.catalog.keys import encode
-from dkronpy.catalog.mirror import Held
+from dkronpy.catalog.mirror import Versioned
 from dkronpy.election.claims import Deposed
 from dkronpy.history.contract import HistoryError, Query
 from dkronpy.leader.board_sync import unadopted_edits
@@ -47,7 +47,7 @@ class ClockCorrection:
     """The correction for one new leader. With `clock_set`, its clock has just been set, so a recent comparison doesn't
     count."""
 
-    def __init__(self, resources: Resources, epoch: Held[Epoch], *, clock_set: bool = False) -> None:
+    def __init__(self, resources: Resources, epoch: Versioned[Epoch], *, clock_set: bool = False) -> None:
         self._resources = resources
         self._epoch = Guard(resources.keys.epoch(), epoch.revision)
         self._clock_set = clock_set
@@ -242,5 +242,5 @@ class ClockCorrection:
                 delay = min(delay * 2, RETRY_MAX)
 
 
-def _value(held: Held[T] | None) -> T | None:
+def _value(held: Versioned[T] | None) -> T | None:
     return None if held is None else held.value

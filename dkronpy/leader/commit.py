@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.mirror import Held, Mirror
+from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.output_feed import OutputFeed
 from dkronpy.catalog.secrets import Unusable
 from dkronpy.config import Settings
@@ -92,8 +92,8 @@ class Committer:
         self,
         store: Store,
         keys: Keys,
-        epoch: Held[Epoch],
-        cursor: Held[Cursor] | None,
+        epoch: Versioned[Epoch],
+        cursor: Versioned[Cursor] | None,
         observe: Callable[[float], None],
     ) -> None:
         self._store = store

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from dkronpy.catalog.mirror import Change, Held
+from dkronpy.catalog.mirror import Change, Versioned
 from dkronpy.election.claims import Deposed
 from dkronpy.election.clocks import Jumps, apart
 from dkronpy.leader.board_sync import apply_change
@@ -52,7 +52,7 @@ lasts."""
 class Leader:
     """Leads from a loaded board until `stop`, or until the clock is set."""
 
-    def __init__(self, resources: Resources, epoch: Held[Epoch], board: Board, jumps: Jumps) -> None:
+    def __init__(self, resources: Resources, epoch: Versioned[Epoch], board: Board, jumps: Jumps) -> None:
         """Take over a board. Nothing may be awaited between loading it and this call, or changes are missed. `jumps`
         must be from before the load, so that a clock that is set meanwhile is noticed."""
         mirror, history = resources.mirror, resources.history

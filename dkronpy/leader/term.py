@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 
-from dkronpy.catalog.mirror import Held
+from dkronpy.catalog.mirror import Versioned
 from dkronpy.election.clocks import Jumps, apart
 from dkronpy.garbage import collect_only_new
 from dkronpy.leader.board_sync import load_board
@@ -26,7 +26,7 @@ class LeaderTerm:
     def __init__(
         self,
         resources: Resources,
-        epoch: Held[Epoch],
+        epoch: Versioned[Epoch],
         node: Node,
         dialer: Dialer,
         keys: Keys,
@@ -99,7 +99,7 @@ class LeaderTerm:
                 await self._members_changed.wait()
 
 
-async def take_over(resources: Resources, epoch: Held[Epoch], correction: ClockCorrection) -> Leader:
+async def take_over(resources: Resources, epoch: Versioned[Epoch], correction: ClockCorrection) -> Leader:
     """Load a board and return its leader, once this server's clock is right and the store has no decisions from the
     future. Raises Deposed."""
     jumps = Jumps(apart(resources.now()))

@@ -10,11 +10,11 @@ from dataclasses import replace
 from typing import Final
 
 from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.mirror import Held, Mirror
+from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.writing import JobError
 from dkronpy.config import Settings
 from dkronpy.election.clocks import Jumps, apart
-from dkronpy.history.contract import Acts, History, HistoryError, OutputLimit, Retention
+from dkronpy.history.contract import AuditLog, History, HistoryError, OutputLimit, Retention
 from dkronpy.leader.commit import Resources
 from dkronpy.leader.figures import FigureKeeper
 from dkronpy.logs import FirstFailure
@@ -36,7 +36,7 @@ good."""
 
 
 async def prune(
-    history: History, settings: Settings, jobs: Mapping[str, Held[Job]], leading: Callable[[], bool]
+    history: History, settings: Settings, jobs: Mapping[str, Versioned[Job]], leading: Callable[[], bool]
 ) -> None:
     """Delete expired history while this server leads, until cancelled."""
     retention = retention_of(settings)
@@ -73,7 +73,7 @@ def retention_of(settings: Settings) -> Retention:
     )
 
 
-def output_limit(settings: Settings, jobs: Mapping[str, Held[Job]]) -> OutputLimit:
+def output_limit(settings: Settings, jobs: Mapping[str, Versioned[Job]]) -> OutputLimit:
     """Return how much the history keeps of each job's outputs: what the job says, or else the settings."""
 
     def limit(name: str) -> int:
@@ -93,7 +93,7 @@ def trusted_limits(policy: Retention, steady: int) -> Retention:
     return replace(policy, age=trusted(policy.age), failed_age=trusted(policy.failed_age))
 
 
-def _own(jobs: Mapping[str, Held[Job]], default: Retention) -> dict[str, Retention]:
+def _own(jobs: Mapping[str, Versioned[Job]], default: Retention) -> dict[str, Retention]:
     """Return the policies of jobs that have their own. What such a policy leaves out comes from `default`."""
     found: dict[str, Retention] = {}
     for name, held in jobs.items():
@@ -102,7 +102,7 @@ def _own(jobs: Mapping[str, Held[Job]], default: Retention) -> dict[str, Retenti
     return found
 
 
-# ---- Copies the record of acts from the store to the history, and deletes what is no longer kept in either.
+# ---- Copies the audit log from the store to the history, and deletes what is no longer kept in either.
 
 EVERY: Final = 10.0
 """Seconds between two rounds."""
@@ -113,10 +113,10 @@ KEPT_ALONE: Final = 10_000
 _AT_ONCE: Final = 500
 
 
-class ActKeeper:
+class AuditKeeper:
     """`acts` is the record in the history; None if the acts stay in the store. `retention` (ns) limits their age."""
 
-    def __init__(self, store: Store, mirror: Mirror, acts: Acts | None, retention: int | None) -> None:
+    def __init__(self, store: Store, mirror: Mirror, acts: AuditLog | None, retention: int | None) -> None:
         self._store = store
         self._mirror = mirror
         self._acts = acts
@@ -158,7 +158,7 @@ class ActKeeper:
         if expired:
             await self._acts.prune(expired)
 
-    async def _copy(self, acts: Acts) -> None:
+    async def _copy(self, acts: AuditLog) -> None:
         held = dict(self._mirror.activity)
         self._copied = {id: revision for id, revision in self._copied.items() if id in held}
         new = [id for id, act in held.items() if self._copied.get(id) != act.revision]

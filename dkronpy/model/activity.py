@@ -1,4 +1,4 @@
-"""The record of acts: who did or tried what, when and from where."""
+"""The audit log: who did or tried what, when and from where."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ class Action(StrEnum):
     """Somebody lacked the right. The detail says what was tried."""
 
 
-class Kind(StrEnum):
+class ObjectKind(StrEnum):
     """What an act is about. Runs, links, pings and backfills have the name of their job."""
 
     JOB = "job"
@@ -75,7 +75,7 @@ class Kind(StrEnum):
     SECRET = "secret"
 
 
-class Act(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+class AuditEntry(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Something that a person, a program or a node did. `at` in ns.
 
     `action` and `kind` are plain text, so that servers can read what later versions record."""

@@ -35,7 +35,7 @@ class Success(msgspec.Struct, frozen=True):
     finished: int
 
 
-class Change(msgspec.Struct, frozen=True):
+class JobChange(msgspec.Struct, frozen=True):
     """An edit of the job and the fields that it changed."""
 
     edit: Edit
@@ -52,7 +52,7 @@ class JobFacts(msgspec.Struct, frozen=True):
     output: str = ""
     """The last lines that the first failed execution wrote."""
     success: Success | None = None
-    changes: tuple[Change, ...] | None = None
+    changes: tuple[JobChange, ...] | None = None
     """The edits since that success, oldest first; None: unknown."""
     next: int | None = None
     """The next fire (ns)."""
@@ -191,13 +191,13 @@ class Gatherer:
     async def _with_changes(self, facts: JobFacts) -> JobFacts:
         if not facts.detailed or facts.success is None:
             return facts
-        changes: list[Change] = []
+        changes: list[JobChange] = []
         before: dict[str, Any] = {}
         for edit in await self._edits(facts.subject.name):
             after: dict[str, Any] = {} if edit.job is None else edit.job.document()
             fields = tuple(_changed(before, after)) if before and after else ()
             if fields and edit.since > facts.success.decided:
-                changes.append(Change(edit, fields))
+                changes.append(JobChange(edit, fields))
             before = after
         return replace(facts, changes=tuple(changes))
 

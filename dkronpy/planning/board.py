@@ -341,7 +341,7 @@ class Board(Definitions):
         elif not run.complete:
             self.in_flight.setdefault(run.job, set()).add(run.group)
             self.queue.take(run.concurrency_group)
-        if run.elsewhere:
+        if run.external:
             self.checks.append((self.now + KEPT, run.job, run.group, next(iter(run.executions.values())).reported))
         for key, execution in run.executions.items():
             if execution.state is State.QUEUED and not execution.waits:

@@ -13,8 +13,8 @@ from dkronpy.planning.backfills import start_backfills
 from dkronpy.planning.board import Board
 from dkronpy.planning.counters import uncounted
 from dkronpy.planning.dependents import start_dependents
-from dkronpy.planning.elsewhere import apply_reports, check_runs
 from dkronpy.planning.exclusions import among, early_fires
+from dkronpy.planning.external_runs import apply_reports, check_runs
 from dkronpy.planning.notifications import notify
 from dkronpy.planning.overdue import find_overdue
 from dkronpy.planning.queued import drop, start_queued

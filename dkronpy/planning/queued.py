@@ -12,7 +12,7 @@ import msgspec
 from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.job import CatchupPolicy, Concurrency, Job
 from dkronpy.planning.board import Board
-from dkronpy.planning.elsewhere import no_report
+from dkronpy.planning.external_runs import no_report
 from dkronpy.planning.missing_nodes import MAX_AWAITING, await_node, find_nodes, give_up, waits_until
 from dkronpy.planning.results import count_missed, replace
 from dkronpy.planning.starting import find_blocker, launch

@@ -192,7 +192,7 @@ def remove_stored(board: Board, step: Step) -> None:
         if held != execution:  # a late result may have replaced `lost`, and the history doesn't have it yet
             continue
         run.archived.add(key)
-        if reported and run.elsewhere:  # it stays in the store for some time
+        if reported and run.external:  # it stays in the store for some time
             step.put_run(run)
         if run.may_leave_store:
             leave_store(board, step, run)

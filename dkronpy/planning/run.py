@@ -37,7 +37,7 @@ class Run:
     """The executions of one run. `group` identifies the run within its job."""
 
     __slots__ = (
-        "_size", "archived", "concurrency_group", "dependents", "elsewhere", "env", "executions", "group", "job",
+        "_size", "archived", "concurrency_group", "dependents", "env", "executions", "external", "group", "job",
         "origin", "reports_sent",
     )  # fmt: skip
 
@@ -52,8 +52,8 @@ class Run:
         self.dependents = dependents
         """Jobs that still have to learn how the run ended."""
         self.concurrency_group = first.concurrency_group
-        self.elsewhere = first.reason == _NO_REPORT or first.reported != ""
-        """Whether a host runs it, or should. Then `planning/elsewhere.py` removes it from the store."""
+        self.external = first.reason == _NO_REPORT or first.reported != ""
+        """Whether a host runs it, or should. Then `planning/external_runs.py` removes it from the store."""
         self.archived: set[Key] = set()
         """Executions whose result is in the history."""
         self.reports_sent = _NONE
@@ -118,7 +118,7 @@ class Run:
     @property
     def may_leave_store(self) -> bool:
         """Whether the run isn't needed in the store any more."""
-        return self.archived_completely and not self.elsewhere
+        return self.archived_completely and not self.external
 
     @property
     def decided(self) -> int:

@@ -13,7 +13,7 @@ from dkronpy.model.job import CatchupPolicy, Concurrency, Job
 from dkronpy.model.order import Order
 from dkronpy.model.parameter import with_defaults
 from dkronpy.planning.board import Board
-from dkronpy.planning.elsewhere import decide_fire, is_reported
+from dkronpy.planning.external_runs import decide_fire, is_reported
 from dkronpy.planning.missing_nodes import MAX_AWAITING, Blocker, await_node, find_nodes, give_up, waits_until
 from dkronpy.planning.outages import MAX_OVERLAPS, overlapped, started_late
 from dkronpy.planning.results import count_missed

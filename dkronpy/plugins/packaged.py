@@ -16,7 +16,7 @@ from dkronpy.plugins.options import Options, describe, read_options
 AnyPlugin = Plugin[Any]
 
 
-class Kind(NamedTuple):
+class PluginKind(NamedTuple):
     """A kind of plug-in."""
 
     base: type[AnyPlugin]
@@ -28,8 +28,8 @@ class Kind(NamedTuple):
 
 
 KINDS: Final = {
-    "notifier": Kind(Notifier, processors.NOTIFIERS, "notifier_config"),
-    "processor": Kind(Processor, processors.PROCESSORS, "processors.{}", READERS.keys()),
+    "notifier": PluginKind(Notifier, processors.NOTIFIERS, "notifier_config"),
+    "processor": PluginKind(Processor, processors.PROCESSORS, "processors.{}", READERS.keys()),
 }
 
 

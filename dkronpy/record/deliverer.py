@@ -50,7 +50,7 @@ _REQUIRED: Final = {"job", "started", "host", "api", "token"}
 
 
 @dataclass
-class Run:
+class SpooledRun:
     """A run in the spool, and what its server has of it."""
 
     path: Path
@@ -135,7 +135,7 @@ class Deliverer:
 
     def __init__(self, spool: Path) -> None:
         self._spool = spool
-        self._runs: dict[str, Run] = {}
+        self._runs: dict[str, SpooledRun] = {}
         self._servers: dict[str, Server] = {}
 
     def deliver(self) -> bool:
@@ -154,7 +154,7 @@ class Deliverer:
 
     def _read(self) -> bool:
         """Read the spool. Returns whether it has any runs."""
-        found: dict[str, Run] = {}
+        found: dict[str, SpooledRun] = {}
         for path in sorted((self._spool / "runs").glob("*")):
             run = _read_run(path)
             if run is not None and self._connect(run):
@@ -164,7 +164,7 @@ class Deliverer:
         self._runs = found
         return bool(found)
 
-    def _connect(self, run: Run) -> bool:
+    def _connect(self, run: SpooledRun) -> bool:
         """Make a client for the run's server. The newest token and certificates count, because earlier ones may have
         been wrong."""
         server = self._servers.get(run.server)
@@ -223,7 +223,7 @@ class Deliverer:
                 shutil.rmtree(run.output, ignore_errors=True)
 
 
-def _read_run(path: Path) -> Run | None:
+def _read_run(path: Path) -> SpooledRun | None:
     """Read a run. Returns None if its recorder is only creating it, or if the file is damaged."""
     try:
         with path.open("rb") as file:
@@ -242,10 +242,10 @@ def _read_run(path: Path) -> Run | None:
         log.error("deleted %s, which is damaged", path)
         path.unlink(missing_ok=True)
         return None
-    return Run(path, fields, shlex.join(value for name, value in pairs if name == "word"), running)
+    return SpooledRun(path, fields, shlex.join(value for name, value in pairs if name == "word"), running)
 
 
-def _try(run: Run, server: Server) -> None:
+def _try(run: SpooledRun, server: Server) -> None:
     """Send what is new of a run, and delete it once the server has everything."""
     try:
         if not run.announced:
@@ -272,7 +272,7 @@ def _try(run: Run, server: Server) -> None:
         _drop(run, error)
 
 
-def _prepare_job(client: Client, run: Run) -> None:
+def _prepare_job(client: Client, run: SpooledRun) -> None:
     """Create the job if it doesn't exist. If `dkron record` created it with other options, change it."""
     settings = {name: run.fields[name] for name in _SETTINGS if run.fields.get(name)}
     options = shlex.join(word for name, value in settings.items() for word in (f"--{name}", value))
@@ -321,7 +321,7 @@ def _machine_zone() -> str:
         return "UTC"
 
 
-def _drop(run: Run, reason: object) -> None:
+def _drop(run: SpooledRun, reason: object) -> None:
     log.error("dropped a run of %s at %s: %s", run.job, rfc3339(int(run.fields["started"])), reason)
     run.delete()
 

@@ -26,7 +26,7 @@ _CAPACITY = 1 << 16
 _NULL = os.makedev(1, 3)
 
 
-class Output:
+class CommandOutput:
     """One output of the command: a pipe, or a terminal if the recorder's own output is one.
 
     `targets` are the command's descriptors that lead there. What arrives goes to the first of them, as the recorder has
@@ -102,7 +102,7 @@ class Output:
             self._done.release()
 
 
-def recorded_outputs(tail: Tail | None, ended: int) -> list[Output]:
+def recorded_outputs(tail: Tail | None, ended: int) -> list[CommandOutput]:
     """Return the outputs to record. If standard output goes to a file of its own, it is data, such as a dump, and stays
     out of the record. Together with standard error, it is a log."""
     out, error = os.fstat(1), os.fstat(2)
@@ -110,10 +110,10 @@ def recorded_outputs(tail: Tail | None, ended: int) -> list[Output]:
         wanted = [(1, 2)]
     else:
         wanted = [(1,), (2,)] if _is_read(out) else [(2,)]
-    outputs: list[Output] = []
+    outputs: list[CommandOutput] = []
     for targets in wanted:
         try:
-            outputs.append(Output(targets, tail, ended))
+            outputs.append(CommandOutput(targets, tail, ended))
         except (OSError, RuntimeError):
             pass  # too many files, terminals or threads: the command writes there directly
     return outputs
@@ -177,7 +177,7 @@ def record(wanted: Wanted) -> int:
     except OSError:
         pass
     recording = Recording(wanted)
-    outputs: list[Output] = []
+    outputs: list[CommandOutput] = []
     running = -1
     try:
         ended, running = os.pipe()
@@ -211,7 +211,7 @@ def record(wanted: Wanted) -> int:
     return code
 
 
-def _start(command: list[str], outputs: list[Output], mask: set[int]) -> int:
+def _start(command: list[str], outputs: list[CommandOutput], mask: set[int]) -> int:
     """Start the command and return its process id. Raises OSError."""
     actions = [(os.POSIX_SPAWN_DUP2, output.entrance, target) for output in outputs for target in output.targets]
     ignored = (signal.SIGPIPE, signal.SIGXFSZ)  # by Python
@@ -242,7 +242,7 @@ def _environment() -> dict[str, str]:
     return environment
 
 
-def _wait(process: int, outputs: list[Output], recording: Recording) -> tuple[int, struct_rusage]:
+def _wait(process: int, outputs: list[CommandOutput], recording: Recording) -> tuple[int, struct_rusage]:
     """Wait for the command and pass signals on to it. Returns its status and what it has used, as `os.wait4` does."""
     patience = _SOON
     while True:

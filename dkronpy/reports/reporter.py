@@ -16,7 +16,7 @@ import msgspec
 
 from dkronpy.catalog.output_feed import OutputFeed
 from dkronpy.config import Settings
-from dkronpy.history.contract import History, HistoryError, Output
+from dkronpy.history.contract import History, HistoryError, StoredOutput
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.job import Job
 from dkronpy.model.order import Key, Started
@@ -193,7 +193,7 @@ class Reporter:
         """Whether an earlier leader has run the processors, and they keep the output."""
         return (await self._read(execution, 1)).start >= execution.output_size > 0
 
-    async def _read(self, execution: Execution, size: int) -> Output:
+    async def _read(self, execution: Execution, size: int) -> StoredOutput:
         """Return the end of the output, once the history can be read."""
         while True:
             try:

@@ -25,7 +25,7 @@ _INVALID_PURPOSE = 26
 """OpenSSL's X509_V_ERR_INVALID_PURPOSE."""
 
 
-class Files:
+class RpcTlsFiles:
     """PEM files: this node's certificate (with any intermediate ones), its key, and the trusted authorities."""
 
     def __init__(self, certificate: Path, key: Path, authority: Path) -> None:
@@ -50,7 +50,7 @@ class Credentials:
     expiries: tuple[Expiry, Expiry]
 
 
-def check(files: Files) -> Credentials:
+def check(files: RpcTlsFiles) -> Credentials:
     """Read and check the files. Raises BadCertificate."""
     try:
         return _check(files)
@@ -58,7 +58,7 @@ def check(files: Files) -> Credentials:
         raise BadCertificate(f"{files} can't be used: {error}") from error
 
 
-def _check(files: Files) -> Credentials:
+def _check(files: RpcTlsFiles) -> Credentials:
     chain, authorities = files.certificate.certificates(), files.authority.certificates()
     check_dates(f"{files.certificate}: the certificate", chain[0])
     files.key.check_key_of(files.certificate, chain[0])
@@ -83,7 +83,7 @@ def _check(files: Files) -> Credentials:
     )
 
 
-def _contexts(files: Files) -> tuple[ssl.SSLContext, ssl.SSLContext]:
+def _contexts(files: RpcTlsFiles) -> tuple[ssl.SSLContext, ssl.SSLContext]:
     server = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=files.authority.path)
     client = ssl.create_default_context(ssl.Purpose.SERVER_AUTH, cafile=files.authority.path)
     server.verify_mode = ssl.CERT_OPTIONAL  # health probes have no certificate; see tls.py
@@ -95,7 +95,7 @@ def _contexts(files: Files) -> tuple[ssl.SSLContext, ssl.SSLContext]:
     return server, client
 
 
-def _connect(files: Files, server: ssl.SSLContext, client: ssl.SSLContext) -> None:
+def _connect(files: RpcTlsFiles, server: ssl.SSLContext, client: ssl.SSLContext) -> None:
     """Do a TLS handshake between the two contexts. Raises BadCertificate."""
     to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
     ends = [client.wrap_bio(to_client, to_server), server.wrap_bio(to_server, to_client, server_side=True)]
@@ -111,7 +111,7 @@ def _connect(files: Files, server: ssl.SSLContext, client: ssl.SSLContext) -> No
         raise BadCertificate(_reason(files, error)) from error
 
 
-def _reason(files: Files, error: ssl.SSLCertVerificationError) -> str:
+def _reason(files: RpcTlsFiles, error: ssl.SSLCertVerificationError) -> str:
     if error.verify_code == _INVALID_PURPOSE:
         return (
             f"{files.certificate} is not for servers and clients, and each node is both: make one with"
@@ -185,7 +185,7 @@ class Tls(Renewed[Credentials]):
     cluster changes to TLS."""
 
     def __init__(
-        self, files: Files, *, optional: bool = False, now: Callable[[], datetime] = lambda: datetime.now(UTC)
+        self, files: RpcTlsFiles, *, optional: bool = False, now: Callable[[], datetime] = lambda: datetime.now(UTC)
     ) -> None:
         """Raises BadCertificate."""
         super().__init__("RPC", files.read, lambda: check(files), now)
@@ -238,4 +238,4 @@ class Tls(Renewed[Credentials]):
 def load(certificate: Path, key: Path, authority: Path, *, optional: bool = False) -> Tls:
     """Load PEM files: this node's certificate (with any intermediate ones), its key, and the trusted authorities.
     Raises BadCertificate."""
-    return Tls(Files(certificate, key, authority), optional=optional)
+    return Tls(RpcTlsFiles(certificate, key, authority), optional=optional)

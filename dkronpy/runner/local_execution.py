@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from dkronpy.runner.http import Outcome
     from dkronpy.runner.journal import Accepted, Record
     from dkronpy.runner.process import MainProcess
-    from dkronpy.runner.spool import Output
+    from dkronpy.runner.spool import SpoolOutput
     from dkronpy.runner.takeover import ReplayedExecution
 
 # ---- An execution that the runner holds, from its order until it is acknowledged.
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 class LocalExecution:
     """An execution on this node: its records in the journal, and what it uses while it runs."""
 
-    def __init__(self, accepted: Accepted, output: Output) -> None:
+    def __init__(self, accepted: Accepted, output: SpoolOutput) -> None:
         self.accepted = accepted
         self.output = output
         self.spawned: Spawned | None = None
@@ -56,7 +56,7 @@ class LocalExecution:
         """Whether the execution has ended, but processes that it left behind still have its output open."""
 
     @classmethod
-    def resume(cls, replayed: ReplayedExecution, output: Output) -> LocalExecution:
+    def resume(cls, replayed: ReplayedExecution, output: SpoolOutput) -> LocalExecution:
         """Restore an execution of an earlier runner from its journal."""
         execution = cls(replayed.accepted, output)
         if execution.accepted.secrets:

@@ -22,7 +22,7 @@ from dkronpy.model.shell import ShellConfig
 from dkronpy.model.times import epoch_text
 from dkronpy.runner import process
 from dkronpy.runner.directories import Directories
-from dkronpy.runner.spool import Output
+from dkronpy.runner.spool import SpoolOutput
 
 # ---- The environment variables of a job's process.
 #
@@ -113,7 +113,7 @@ def inherited(environment: Mapping[str, str]) -> dict[str, str]:
 
 
 def launch(
-    config: ShellConfig, order: Order, base: Mapping[str, str], mark: str, directories: Directories, output: Output
+    config: ShellConfig, order: Order, base: Mapping[str, str], mark: str, directories: Directories, output: SpoolOutput
 ) -> process.Child:
     """Start the command, whose `output` the caller reads. `base` is the environment that all jobs on this node inherit.
 

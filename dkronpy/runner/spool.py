@@ -96,13 +96,13 @@ class Spool:
         """Return the names of the executions that have output."""
         return os.listdir(self.path / "out")
 
-    def output(self, name: str, *, processed: bool = False) -> Output:
+    def output(self, name: str, *, processed: bool = False) -> SpoolOutput:
         """Return the output of a new execution."""
-        return Output(output_directory(self.path, name), files=FILES_PROCESSED if processed else FILES)
+        return SpoolOutput(output_directory(self.path, name), files=FILES_PROCESSED if processed else FILES)
 
-    def resume(self, name: str) -> Output:
+    def resume(self, name: str) -> SpoolOutput:
         """Return the output of an execution that another runner started."""
-        return Output.resume(output_directory(self.path, name))
+        return SpoolOutput.resume(output_directory(self.path, name))
 
     def _identity(self) -> str:
         path = self.path / "id"
@@ -118,7 +118,7 @@ def note_line(text: str) -> bytes:
     return f"dkron: {text}\n".encode(errors="replace")
 
 
-class Output:
+class SpoolOutput:
     """The output of one execution, while it is written. Creates its files with the first byte."""
 
     def __init__(self, directory: Path | str, cap: int = CAP, files: int = FILES) -> None:
@@ -143,7 +143,7 @@ class Output:
         """Hides the execution's secrets. None if it has none."""
 
     @classmethod
-    def resume(cls, directory: Path | str, cap: int = CAP) -> Output:
+    def resume(cls, directory: Path | str, cap: int = CAP) -> SpoolOutput:
         """Continue where another runner stopped, with as many files."""
         found = segments(directory)
         output = cls(directory, cap, max(len(found), FILES))

@@ -22,7 +22,7 @@ MAX_RECURRING: Final = 500
 """The most recurring events. Each of them is checked for every fire, while all others are checked at once."""
 
 
-class Event(msgspec.Struct, frozen=True):
+class CalendarEvent(msgspec.Struct, frozen=True):
     """An event and the times that it covers."""
 
     summary: str
@@ -32,7 +32,7 @@ class Event(msgspec.Struct, frozen=True):
 class Events(msgspec.Struct, frozen=True):
     """The events of a file that cover any time, and the number of all-day events that are ignored as free time."""
 
-    covering: tuple[Event, ...]
+    covering: tuple[CalendarEvent, ...]
     free_days: int
 
     def spans(self) -> list[Spans]:
@@ -89,10 +89,10 @@ def _latest(entries: list[_Entry]) -> list[_Entry]:
     return [entry for entry in entries if not entry.uid or entry.revision == newest[entry.uid, entry.replaces]]
 
 
-def _covering(entries: Iterable[_Entry], changes: Mapping[str, list[_Entry]]) -> tuple[Event, ...]:
+def _covering(entries: Iterable[_Entry], changes: Mapping[str, list[_Entry]]) -> tuple[CalendarEvent, ...]:
     """Return the events that cover any time. ``changes`` has the entries that replace some occurrences, by their
     event."""
-    found: list[Event] = []
+    found: list[CalendarEvent] = []
     recurring = 0
     for entry in entries:
         try:
@@ -104,7 +104,7 @@ def _covering(entries: Iterable[_Entry], changes: Mapping[str, list[_Entry]]) ->
         if recurring > MAX_RECURRING:
             raise ScheduleError(f"more than {MAX_RECURRING} recurring events: remove some", "icalendar")
         if spans:
-            found.append(Event(entry.summary, spans))
+            found.append(CalendarEvent(entry.summary, spans))
     return tuple(found)
 
 

@@ -12,7 +12,7 @@ from enum import Enum
 from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
 
 from dkronpy.store.contract import StoreError, Unavailable
-from dkronpy.tls.outgoing import Files, UnusableFile, client_context
+from dkronpy.tls.outgoing import TlsFiles, UnusableFile, client_context
 
 if TYPE_CHECKING:
     import ssl
@@ -50,11 +50,11 @@ def split_machine(machine: str, store: str, port: int) -> tuple[str, bool]:
 
 
 def tls_context(
-    store: str, access: StoreAccess, make: Callable[[str, Files], ssl.SSLContext] = client_context
+    store: str, access: StoreAccess, make: Callable[[str, TlsFiles], ssl.SSLContext] = client_context
 ) -> ssl.SSLContext:
     """Return the context for TLS with `store`. Raises Unavailable for a file that can't be used."""
     try:
-        return make(store, Files(*access.tls_files))
+        return make(store, TlsFiles(*access.tls_files))
     except UnusableFile as error:
         raise Unavailable(str(error)) from error
 

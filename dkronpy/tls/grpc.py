@@ -7,10 +7,10 @@ from pathlib import Path
 
 import grpc
 
-from dkronpy.tls.outgoing import Files, UnusableFile, client_context
+from dkronpy.tls.outgoing import TlsFiles, UnusableFile, client_context
 
 
-def channel_credentials(peer: str, files: Files) -> grpc.ChannelCredentials:
+def channel_credentials(peer: str, files: TlsFiles) -> grpc.ChannelCredentials:
     """Return credentials for TLS with `peer` from the files as they are now. Raises UnusableFile."""
     client_context(peer, files)  # checks the files: grpc would not say what is wrong with them
     trusted = files.ca or ssl.get_default_verify_paths().cafile  # or grpc uses its own authorities

@@ -21,7 +21,7 @@ class UnusableFile(OSError):
     """A file for TLS can't be used. The message names the files."""
 
 
-class Files(NamedTuple):
+class TlsFiles(NamedTuple):
     """PEM files, each of which may be missing: the trusted authorities (else the system's), the client's certificate,
     and its key (else in the same file)."""
 
@@ -30,7 +30,7 @@ class Files(NamedTuple):
     key: Name = None
 
 
-def client_context(peer: str, files: Files) -> ssl.SSLContext:
+def client_context(peer: str, files: TlsFiles) -> ssl.SSLContext:
     """Return the context for TLS with `peer`. Raises UnusableFile."""
     try:
         context = ssl.create_default_context(cafile=files.ca)
@@ -42,7 +42,7 @@ def client_context(peer: str, files: Files) -> ssl.SSLContext:
     return context
 
 
-def renewed_context(peer: str, files: Files) -> ssl.SSLContext:
+def renewed_context(peer: str, files: TlsFiles) -> ssl.SSLContext:
     """Return a context for TLS with `peer`. Each new connection uses the files as they are then. Raises UnusableFile
     for one that can't be used now."""
     context = _RenewedContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -68,7 +68,7 @@ def reason(error: OSError) -> str:
 class _Newest:
     """The context made from the files as they were last usable."""
 
-    def __init__(self, peer: str, files: Files) -> None:
+    def __init__(self, peer: str, files: TlsFiles) -> None:
         """Raises UnusableFile."""
         self._peer = peer
         self._files = files

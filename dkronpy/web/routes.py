@@ -65,7 +65,7 @@ def _file(path: str, body: bytes) -> File:
     return File(_TYPES[PurePosixPath(path).suffix], body, f'"{hashlib.sha256(body).hexdigest()[:20]}"')
 
 
-class Files:
+class StaticFiles:
     """The files in `folder`, and the page that loads them."""
 
     def __init__(self, folder: Path) -> None:
@@ -152,7 +152,7 @@ class DashboardRoutes:
     """`/ui/`, and the redirects to it."""
 
     def __init__(self) -> None:
-        self._files = Files(Path(__file__).with_name("static"))
+        self._files = StaticFiles(Path(__file__).with_name("static"))
 
     def routes(self) -> list[web.RouteDef]:
         return [

@@ -9,7 +9,7 @@ import pytest
 
 from dkronpy.agent.watchdog import watchdog
 from dkronpy.agent.watchdog.watchdog import OverdueFires
-from dkronpy.catalog.mirror import Held
+from dkronpy.catalog.mirror import Versioned
 from dkronpy.history.contract import Query, Slice
 from dkronpy.model.calendar import Blackout, Calendar
 from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Job
@@ -32,11 +32,11 @@ class Follower:
 
     def _look(self) -> None:
         store = self._world.store
-        held = {name: {id: Held(record, 1) for id, record in getattr(store, name).items()} for name in _TABLES}
+        held = {name: {id: Versioned(record, 1) for id, record in getattr(store, name).items()} for name in _TABLES}
         vars(self.mirror).update(held)
         self.mirror.executions = dict.fromkeys(job for job, _ in store.runs)
-        self.mirror.cursor = None if store.cursor is None else Held(store.cursor, 1)
-        self.mirror.pause = None if store.pause is None else Held(store.pause, 1)
+        self.mirror.cursor = None if store.cursor is None else Versioned(store.cursor, 1)
+        self.mirror.pause = None if store.pause is None else Versioned(store.pause, 1)
 
     async def query(self, query: Query, *, limit: int) -> Slice:
         found = [execution for key, execution in self._world.history.items() if key[0] == query.job]

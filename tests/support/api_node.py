@@ -23,7 +23,7 @@ from dkronpy.api.context import Services
 from dkronpy.api.definitions import checked_job
 from dkronpy.api.job_json import JobJson
 from dkronpy.catalog.accounts import Roles, Sessions, Tokens
-from dkronpy.catalog.acts import Acts, Archive, ArchivedStore, unarchived
+from dkronpy.catalog.audit import Archive, ArchivedStore, Auditor, unarchived
 from dkronpy.catalog.calendars import Calendars
 from dkronpy.catalog.channels import Channels
 from dkronpy.catalog.concurrency_groups import ConcurrencyGroups
@@ -213,7 +213,7 @@ async def api_node(
     groups, controls = ConcurrencyGroups(*catalog), Controls(*catalog)
     sealing = Sealing(lambda: node.store_keys)
     channels, secrets = Channels(*catalog, sealing), Secrets(*catalog, sealing)
-    acts = Acts(kept, mirror, keys, now, archive)
+    acts = Auditor(kept, mirror, keys, now, archive)
     roles, tokens = Roles(*catalog), Tokens(*catalog)
     records = Records(*catalog, ended, feed)
     services = Services(

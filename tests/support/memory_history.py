@@ -8,17 +8,17 @@ from typing import TYPE_CHECKING
 
 from dkronpy.history.contract import (
     NONE_OWN,
-    ActQuery,
-    Acts,
+    AuditLog,
+    AuditQuery,
     DayCount,
     Found,
     History,
     HistoryError,
-    Output,
     OutputLimit,
     Query,
     Retention,
     Slice,
+    StoredOutput,
     decode_cursor,
     encode_cursor,
 )
@@ -27,25 +27,25 @@ from dkronpy.history.rules import covers, deleted, excess, merged, outcome, repl
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
 
-    from dkronpy.model.activity import Act
+    from dkronpy.model.activity import AuditEntry
     from dkronpy.model.execution import Execution, OutputChunk, State
     from dkronpy.model.figures import JobFigures
 
     Key = tuple[str, int, int, str]
 
 
-class MemoryActs(Acts):
+class MemoryActs(AuditLog):
     """If `broken` is set to an error, every call raises it."""
 
     def __init__(self) -> None:
         self.broken: HistoryError | None = None
-        self.held: dict[str, Act] = {}
+        self.held: dict[str, AuditEntry] = {}
 
-    async def write(self, acts: Mapping[str, Act]) -> None:
+    async def write(self, acts: Mapping[str, AuditEntry]) -> None:
         self._check()
         self.held.update(acts)
 
-    async def newest(self, query: ActQuery, limit: int) -> Sequence[Found]:
+    async def newest(self, query: AuditQuery, limit: int) -> Sequence[Found]:
         self._check()
         return [(id, self.held[id]) for id in sorted(self.held, reverse=True) if query.matches(id, self.held[id])][
             :limit
@@ -136,22 +136,22 @@ class MemoryHistory(History):
 
     async def output(
         self, job: str, group: int, attempt: int, node: str, *, offset: int = 0, limit: int = 1 << 20
-    ) -> Output:
+    ) -> StoredOutput:
         self._check()
         held, size = self._held((job, group, attempt, node))
         begin = min(max(size + offset if offset < 0 else offset, size - self.output_limit(job), 0), size)
         start = min((place for place in held if place >= begin), default=begin) if limit else begin
-        return Output(start, _stretch(held, start, limit), size)
+        return StoredOutput(start, _stretch(held, start, limit), size)
 
-    async def outputs(self, keys: Collection[Key], *, tail: int) -> dict[Key, Output]:
+    async def outputs(self, keys: Collection[Key], *, tail: int) -> dict[Key, StoredOutput]:
         self._check()
-        found: dict[Key, Output] = {}
+        found: dict[Key, StoredOutput] = {}
         for key in keys:
             held, size = self._held(key)
             start = size
             while start - 1 in held and size - start < tail:
                 start -= 1
-            found[key] = Output(start, _stretch(held, start, tail), size)
+            found[key] = StoredOutput(start, _stretch(held, start, tail), size)
         return found
 
     async def replace_output(self, job: str, group: int, attempt: int, node: str, text: bytes, *, size: int) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from types import SimpleNamespace
 from typing import Any
 
-from dkronpy.catalog.mirror import Held
+from dkronpy.catalog.mirror import Versioned
 from dkronpy.catalog.secrets import Unusable
 from dkronpy.config import Settings
 from dkronpy.model.channel import Channel
@@ -55,7 +55,7 @@ class World:
         fields = {"schedule": "30 2 * * *", "timezone": "Europe/Berlin", **fields}
         by, since = fields.pop("by", "alice"), fields.pop("since", NOW - 30 * DAY)
         job = Job(name=name, since=since, created=since, **fields)
-        self.mirror.jobs[name] = Held(job, 1)
+        self.mirror.jobs[name] = Versioned(job, 1)
         self.edits.setdefault(name, []).append(Edit(since, by, job))
         return job
 

@@ -55,7 +55,7 @@ class Said(StrEnum):
     """It has recorded that the standstill is over."""
 
 
-class Event(msgspec.Struct, frozen=True):
+class StandstillEvent(msgspec.Struct, frozen=True):
     """The payload of a gossip event. Times in ns; `since` is when the standstill began."""
 
     node: str
@@ -192,13 +192,13 @@ class StandstillReporter:
     # ---- the other servers
 
     def _say(self, said: Said) -> None:
-        event = Event(self._name, said, self._now(), self._since)
+        event = StandstillEvent(self._name, said, self._now(), self._since)
         self._broadcast(EVENT, msgspec.json.encode(event))
 
     def hear(self, payload: bytes, clock: float) -> None:
         """Handle a gossip event of any server, also of this one."""
         try:
-            event = msgspec.json.decode(payload, type=Event)
+            event = msgspec.json.decode(payload, type=StandstillEvent)
         except msgspec.DecodeError as error:
             log.warning("ignored a gossip event: %s", error)
             return

@@ -27,7 +27,7 @@ from dkronpy.agent.watchdog.alarms import (
 )
 from dkronpy.agent.watchdog.standstill import Standstill, StandstillReporter
 from dkronpy.catalog.controls import Alarms
-from dkronpy.catalog.mirror import Held, Mirror
+from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.config import Settings
 from dkronpy.history.contract import History, HistoryError, Query
 from dkronpy.leader.notifier import Send
@@ -153,7 +153,7 @@ class OverdueFires:
             if not decided:
                 self.found[name] = fire
 
-    def _due(self, held: Held[Job], until: int) -> int | None:
+    def _due(self, held: Versioned[Job], until: int) -> int | None:
         """Return the job's first fire of this round that is due by `until`, if there is one."""
         job, after = held.value, max(self._after, held.value.since)
         if after >= until or (schedule := readable_schedule(job)) is None:

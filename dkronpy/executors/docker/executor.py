@@ -56,7 +56,7 @@ class Frames:
         return b"".join(found)
 
 
-class Writer:
+class OutputWriter:
     """Writes to this process's output in the background: that may block, and the run must still be able to end."""
 
     def __init__(self) -> None:
@@ -94,7 +94,7 @@ async def copy(output: aiohttp.ClientResponse, engine: Engine, path: str, *, fra
 
     If nobody takes the output, the container is paused. To read no further would not do: an engine drops what is unread
     2 s after the container's end."""
-    frames, writer = Frames(), Writer()
+    frames, writer = Frames(), OutputWriter()
     held: asyncio.Task[None] | None = None
     async for data in output.content.iter_any():
         writer.write(frames.feed(data) if framed else data)
@@ -107,7 +107,7 @@ async def copy(output: aiohttp.ClientResponse, engine: Engine, path: str, *, fra
         await held
 
 
-async def _hold(engine: Engine, path: str, writer: Writer) -> None:
+async def _hold(engine: Engine, path: str, writer: OutputWriter) -> None:
     """Pause a container until its output is written."""
     try:
         await engine.call("POST", f"{path}/pause")

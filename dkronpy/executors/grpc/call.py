@@ -18,7 +18,7 @@ from dkronpy.executors.contract import Failed
 from dkronpy.executors.grpc.options import GrpcOptions, metadata
 from dkronpy.model.go_pattern import found
 from dkronpy.tls.grpc import channel_credentials
-from dkronpy.tls.outgoing import Files, UnusableFile
+from dkronpy.tls.outgoing import TlsFiles, UnusableFile
 
 # ---- Asks a gRPC server what its methods take and return, by its reflection service.
 
@@ -130,7 +130,7 @@ def connect(server: str, options: GrpcOptions) -> aio.Channel:
     """Open a connection. Raises Failed."""
     if not options.tls:
         return aio.insecure_channel(server, _OPTIONS)
-    files = Files(options.authorities or None, options.certificate or None, options.key or None)
+    files = TlsFiles(options.authorities or None, options.certificate or None, options.key or None)
     try:
         return aio.secure_channel(server, channel_credentials(server, files), _OPTIONS)
     except UnusableFile as error:

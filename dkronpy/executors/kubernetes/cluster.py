@@ -13,7 +13,7 @@ import aiohttp
 import msgspec
 
 from dkronpy.executors.kubernetes.options import Account
-from dkronpy.tls.outgoing import Files, renewed_context
+from dkronpy.tls.outgoing import TlsFiles, renewed_context
 
 _SILENCE: Final = 330
 """How long, in seconds, a connection may be silent: longer than `_WATCH`."""
@@ -46,7 +46,7 @@ class Cluster:
     def __init__(self, account: Account) -> None:
         """Raises UnusableFile if the cluster's authority can't be read."""
         self._account = account
-        tls = renewed_context("the API server", Files(ca=account.authority))
+        tls = renewed_context("the API server", TlsFiles(ca=account.authority))
         timeout = aiohttp.ClientTimeout(total=None, sock_connect=10, sock_read=_SILENCE)
         connector = aiohttp.TCPConnector(ssl=tls, limit=0, socket_factory=_probed_socket)
         self._session = aiohttp.ClientSession(connector=connector, timeout=timeout)

@@ -14,7 +14,7 @@ from dkronpy.executors.contract import Context
 from dkronpy.executors.kubernetes import pod as pods
 from dkronpy.executors.kubernetes.cluster import MISSING, ApiError, Cluster
 from dkronpy.executors.kubernetes.options import KubernetesOptions, Object, Template
-from dkronpy.executors.kubernetes.pod import End, Log, Trouble
+from dkronpy.executors.kubernetes.pod import ContainerLog, End, Trouble
 
 # ---- The Job that Kubernetes gets.
 
@@ -140,7 +140,7 @@ class Following:
         self._start_limit = self._created + (start_timeout or math.inf)
         self._trouble = ""
         self._pod: Object | None = None
-        self._logs: dict[str, Log] = {}
+        self._logs: dict[str, ContainerLog] = {}
         self._gone_by = math.inf
         """When a pod that is being deleted must be gone."""
         self._stopping = False
@@ -149,7 +149,7 @@ class Following:
         """Copy the output of the pod's containers, and return how the pod has ended. Raises ApiError."""
         copying: list[asyncio.Task[None]] = []
 
-        def copy(log: Log) -> None:
+        def copy(log: ContainerLog) -> None:
             copying.append(tasks.create_task(log.copy()))
 
         try:
@@ -193,7 +193,7 @@ class Following:
     def _how_often(self) -> float | None:
         return _OFTEN if not self._logs or self._gone_by < math.inf else None
 
-    async def _look(self, found: Sequence[Object], copy: Callable[[Log], None]) -> End | None:
+    async def _look(self, found: Sequence[Object], copy: Callable[[ContainerLog], None]) -> End | None:
         """Return how the run has ended, None if it goes on."""
         if not found:
             return self._wait(await self._no_pod()) if self._pod is None else await self._removed(self._pod)
@@ -202,7 +202,7 @@ class Following:
         for name in pods.started(pod):
             if name in self._containers and name not in self._logs:
                 prefix = f"[{name}] " if len(self._containers) > 1 else ""
-                self._logs[name] = Log(self._cluster, path, name, prefix)
+                self._logs[name] = ContainerLog(self._cluster, path, name, prefix)
                 copy(self._logs[name])
         for name in pods.ended(pod) & self._logs.keys():
             self._logs[name].complete.set()

@@ -162,7 +162,7 @@ class Position:
         return text
 
 
-class Log:
+class ContainerLog:
     """The log of one container. `prefix` goes before each line."""
 
     def __init__(self, cluster: Cluster, pod: str, container: str, prefix: str) -> None:

@@ -15,8 +15,8 @@ from dkronpy.gossip.codec import lzw
 from dkronpy.gossip.codec.messages import (
     Ack,
     Compressed,
-    Kind,
     Message,
+    MessageType,
     Ping,
     PushPullHeader,
     PushPullNode,
@@ -127,8 +127,8 @@ COMPOUND_HEAD: Final = 2
 COMPOUND_PART: Final = 2
 """The bytes that a compound adds in total and for each message."""
 CRC_HEAD: Final = 5
-_COMPRESS: Final = bytes((Kind.COMPRESS,))
-_COMPOUND: Final = bytes((Kind.COMPOUND,))
+_COMPRESS: Final = bytes((MessageType.COMPRESS,))
+_COMPOUND: Final = bytes((MessageType.COMPOUND,))
 _LZW: Final = 0
 
 
@@ -140,7 +140,7 @@ def make_packet(
     if compress:
         data = min(data, compressed(data), key=len)
     if crc:
-        data = bytes((Kind.CRC,)) + zlib.crc32(data).to_bytes(4, "big") + data
+        data = bytes((MessageType.CRC,)) + zlib.crc32(data).to_bytes(4, "big") + data
     return data if keyring is None else keyring.seal(data)
 
 
@@ -149,7 +149,7 @@ def make_compound(messages: Sequence[bytes]) -> bytes:
     if len(messages) > MAX_PARTS:
         raise ValueError(f"{len(messages)} messages in one datagram")
     lengths = b"".join(len(message).to_bytes(2, "big") for message in messages)
-    return bytes((Kind.COMPOUND, len(messages))) + lengths + b"".join(messages)
+    return bytes((MessageType.COMPOUND, len(messages))) + lengths + b"".join(messages)
 
 
 def compressed(data: bytes) -> bytes:
@@ -166,7 +166,7 @@ def read_packet(data: bytes, keyring: Keyring | None = None) -> list[Message]:
         raise CodecError(f"the datagram has more than {MAX_PACKET} bytes")
     if keyring is not None:
         data = keyring.open(data)
-    if len(data) >= CRC_HEAD and data[0] == Kind.CRC:
+    if len(data) >= CRC_HEAD and data[0] == MessageType.CRC:
         if zlib.crc32(data[CRC_HEAD:]) != int.from_bytes(data[1:CRC_HEAD], "big"):
             raise CodecError("the checksum is wrong")
         data = data[CRC_HEAD:]
@@ -205,7 +205,7 @@ MAX_STREAM: Final = 8 << 20
 """The most bytes in a stream, also after decompression: enough for 20,000 nodes with the largest tags."""
 MAX_NODES: Final = 20_000
 _SEALED_HEAD: Final = 5
-_PUSH_PULL: Final = bytes((Kind.PUSH_PULL,))
+_PUSH_PULL: Final = bytes((MessageType.PUSH_PULL,))
 
 
 class PushPull(NamedTuple):
@@ -227,7 +227,7 @@ def make_stream(message: StreamMessage, *, compress: bool = False, keyring: Keyr
         data = compressed(data)
     if keyring is None:
         return data
-    head = bytes((Kind.ENCRYPT,)) + (len(data) + OVERHEAD).to_bytes(4, "big")
+    head = bytes((MessageType.ENCRYPT,)) + (len(data) + OVERHEAD).to_bytes(4, "big")
     return head + keyring.seal(data, head)
 
 
@@ -236,7 +236,7 @@ def _plain(message: StreamMessage) -> bytes:
         header = PushPullHeader(len(message.nodes), len(message.user_state), message.join)
         return b"".join((_PUSH_PULL, encode(header), *map(encode, message.nodes), message.user_state))
     if isinstance(message, User):
-        return bytes((Kind.USER,)) + encode(UserHeader(len(message.body))) + message.body
+        return bytes((MessageType.USER,)) + encode(UserHeader(len(message.body))) + message.body
     return encode_message(message)
 
 
@@ -269,12 +269,12 @@ class StreamReader:
 
     def _unwrap(self) -> None:
         """Remove the layers around the message. Raises Incomplete if more data is needed."""
-        if _kind(self._data) == Kind.ENCRYPT:
+        if _kind(self._data) == MessageType.ENCRYPT:
             self._data = self._opened()
             self._whole = True
         elif self._keyring is not None:
             raise CodecError("the stream is not encrypted, but this cluster uses encryption")
-        if _kind(self._data) == Kind.COMPRESS:
+        if _kind(self._data) == MessageType.COMPRESS:
             self._data, _ = decompressed(self._data, 1, MAX_STREAM)
             self._whole = True
         _kind(self._data)
@@ -295,16 +295,16 @@ class StreamReader:
 
     def _message(self) -> StreamMessage:
         match self._data[0]:
-            case Kind.PUSH_PULL:
+            case MessageType.PUSH_PULL:
                 return self._push_pull()
-            case Kind.PING:
+            case MessageType.PING:
                 return decode(Ping, self._data, self._at)[0]
-            case Kind.ACK:
+            case MessageType.ACK:
                 return decode(Ack, self._data, self._at)[0]
-            case Kind.USER:
+            case MessageType.USER:
                 header, at = decode(UserHeader, self._data, self._at)
                 return User(self._rest(at, header.user_msg_len))
-            case Kind.ERROR:
+            case MessageType.ERROR:
                 return decode(Refusal, self._data, self._at)[0]
             case kind:
                 raise CodecError(f"a stream can't carry a message of kind {kind}")

@@ -11,7 +11,7 @@ from dkronpy.gossip.codec.msgpack import CodecError
 from dkronpy.gossip.codec.records import I64, U8, U16, U32, Record, decode, encode
 
 
-class Kind(IntEnum):
+class MessageType(IntEnum):
     """The first byte of a message."""
 
     PING = 0
@@ -78,7 +78,7 @@ def ip_text(ip: bytes) -> str:
 class Ping(Record, frozen=True):
     """Ask `node` for an Ack to the source."""
 
-    kind: ClassVar = Kind.PING
+    kind: ClassVar = MessageType.PING
     seq_no: U32 = 0
     node: str = ""
     source_addr: bytes = b""
@@ -89,7 +89,7 @@ class Ping(Record, frozen=True):
 class IndirectPing(Record, frozen=True):
     """Ask another node to ping the target and forward its Ack, or to send a Nack if there is none."""
 
-    kind: ClassVar = Kind.INDIRECT_PING
+    kind: ClassVar = MessageType.INDIRECT_PING
     seq_no: U32 = 0
     target: bytes = b""
     port: U16 = 0
@@ -103,7 +103,7 @@ class IndirectPing(Record, frozen=True):
 class Ack(Record, frozen=True):
     """The answer to a Ping. Serf uses the payload for its coordinates."""
 
-    kind: ClassVar = Kind.ACK
+    kind: ClassVar = MessageType.ACK
     seq_no: U32 = 0
     payload: bytes = b""
 
@@ -111,14 +111,14 @@ class Ack(Record, frozen=True):
 class Nack(Record, frozen=True):
     """The answer to an IndirectPing whose target didn't answer. It shows the sender that its own network works."""
 
-    kind: ClassVar = Kind.NACK
+    kind: ClassVar = MessageType.NACK
     seq_no: U32 = 0
 
 
 class Suspect(Record, frozen=True):
     """The node `from_` suspects that `node` has failed."""
 
-    kind: ClassVar = Kind.SUSPECT
+    kind: ClassVar = MessageType.SUSPECT
     incarnation: U32 = 0
     node: str = ""
     from_: str = ""
@@ -127,7 +127,7 @@ class Suspect(Record, frozen=True):
 class Dead(Record, frozen=True):
     """The node is dead. If it sent this itself, it has left."""
 
-    kind: ClassVar = Kind.DEAD
+    kind: ClassVar = MessageType.DEAD
     incarnation: U32 = 0
     node: str = ""
     from_: str = ""
@@ -136,7 +136,7 @@ class Dead(Record, frozen=True):
 class Alive(Record, frozen=True):
     """The node is alive. `vsn` has the minimum, maximum and current protocol version of memberlist, then of serf."""
 
-    kind: ClassVar = Kind.ALIVE
+    kind: ClassVar = MessageType.ALIVE
     incarnation: U32 = 0
     node: str = ""
     addr: bytes = b""
@@ -180,14 +180,14 @@ class UserHeader(Record, frozen=True):
 class Refusal(Record, frozen=True):
     """The reason for a rejected stream."""
 
-    kind: ClassVar = Kind.ERROR
+    kind: ClassVar = MessageType.ERROR
     error: str = ""
 
 
 class Compressed(Record, frozen=True):
     """Algorithm 0 is LZW."""
 
-    kind: ClassVar = Kind.COMPRESS
+    kind: ClassVar = MessageType.COMPRESS
     algo: U8 = 0
     buf: bytes = b""
 
@@ -203,7 +203,7 @@ _TYPES: Final = {int(kind.kind): kind for kind in (Ping, IndirectPing, Ack, Nack
 def encode_message(message: Message | Refusal | Compressed) -> bytes:
     """Encode a message, with its kind as the first byte."""
     if isinstance(message, User):
-        return bytes((Kind.USER,)) + message.body
+        return bytes((MessageType.USER,)) + message.body
     return bytes((message.kind,)) + encode(message)
 
 
@@ -212,7 +212,7 @@ def decode_message(data: bytes) -> Message | None:
     """Decode a message. Returns None for an unknown kind, which a newer peer may send. Raises CodecError."""
     if not data:
         raise CodecError("the message is empty")
-    if data[0] == Kind.USER:
+    if data[0] == MessageType.USER:
         return User(data[1:])
     found = _TYPES.get(data[0])
     return None if found is None else decode(found, data, 1)[0]

@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 
 from dkronpy.gossip.codec.framing import Keyring, PushPull
-from dkronpy.gossip.codec.messages import Address, Kind, Message, User
+from dkronpy.gossip.codec.messages import Address, Message, MessageType, User
 from dkronpy.gossip.codec.serf_messages import (
     JoinIntent,
     LeaveIntent,
@@ -46,7 +46,7 @@ MAX_EVENT: Final = 512
 """The most bytes in an event's name and payload."""
 _MAX_QUEUE: Final = 4096
 """The most waiting broadcasts of each kind."""
-_USER: Final = bytes((Kind.USER,))
+_USER: Final = bytes((MessageType.USER,))
 
 
 class Clocks(msgspec.Struct, frozen=True):

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any, Final
 import msgspec
 from pymongo import ASCENDING, DESCENDING, ReplaceOne
 
-from dkronpy.history.contract import ActQuery, Acts, Found
-from dkronpy.model.activity import Act, Action
+from dkronpy.history.contract import AuditLog, AuditQuery, Found
+from dkronpy.model.activity import Action, AuditEntry
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
@@ -46,20 +46,20 @@ ACT: Final = {
     "by_who": {"by": _UP, "_id": _DOWN},
     "by_action": {"action": _UP, "_id": _DOWN},
 }
-"""The indexes of the record of acts, created where they are missing."""
+"""The indexes of the audit log, created where they are missing."""
 
 
 # ---- The collection of acts in MongoDB.
 
 _encode: Final = msgspec.json.Encoder().encode
-_decode: Final = msgspec.json.Decoder(Act).decode
+_decode: Final = msgspec.json.Decoder(AuditEntry).decode
 
 
-class MongoActs(Acts):
+class MongoAuditLog(AuditLog):
     def __init__(self, database: AsyncDatabase[dict[str, Any]]) -> None:
         self._acts = database["act"]
 
-    async def write(self, acts: Mapping[str, Act]) -> None:
+    async def write(self, acts: Mapping[str, AuditEntry]) -> None:
         documents = [
             {
                 "_id": id,
@@ -76,7 +76,7 @@ class MongoActs(Acts):
             [ReplaceOne({"_id": document["_id"]}, document, upsert=True) for document in documents], ordered=False
         )
 
-    async def newest(self, query: ActQuery, limit: int) -> Sequence[Found]:
+    async def newest(self, query: AuditQuery, limit: int) -> Sequence[Found]:
         equal = {"by": query.by, "action": query.action, "kind": query.kind, "origin": query.origin}
         within = {"$gte": query.since} | ({"$lt": query.before} if query.before else {})
         conditions: list[dict[str, Any]] = [{"_id": within}]

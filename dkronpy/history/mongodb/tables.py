@@ -16,7 +16,7 @@ from pymongo import ReplaceOne, UpdateOne
 from pymongo.errors import BulkWriteError, DuplicateKeyError, WriteConcernError
 
 from dkronpy.history.contract import DayCount
-from dkronpy.history.mongodb.schema import EXTERNAL, MongoActs
+from dkronpy.history.mongodb.schema import EXTERNAL, MongoAuditLog
 from dkronpy.history.rules import ENDED, IDLE, bounds, ended
 from dkronpy.history.tables import DayChange, Extent, Key, Piece, Tables
 from dkronpy.model.execution import Execution, State
@@ -51,7 +51,7 @@ class MongoTables(Tables):
         self._job = database["job"]
         self._day = database["day"]
         self._figures = database["figures"]
-        self.acts = MongoActs(database)
+        self.acts = MongoAuditLog(database)
 
     async def _executions(
         self, conditions: Mapping[str, Any], order: Sequence[tuple[str, int]] | None = None, limit: int = 0

@@ -190,7 +190,7 @@ _HELD: Final = """SELECT
     EXISTS (SELECT FROM pg_index WHERE indrelid = to_regclass('execution') AND indisprimary)"""
 
 
-class Change(NamedTuple):
+class SchemaChange(NamedTuple):
     """A change of the tables. If `without` is set, the history also works without it, and logs this if the database
     rejects it."""
 
@@ -210,7 +210,7 @@ class Change(NamedTuple):
             log.warning(self.without, error)
 
 
-async def missing(connection: Connection) -> list[Change]:
+async def missing(connection: Connection) -> list[SchemaChange]:
     """Return the changes that the tables lack. Raises HistoryError if the database can't hold a history, or holds a
     newer one."""
     (held,) = await connection.fetch(_HELD)
@@ -221,26 +221,26 @@ async def missing(connection: Connection) -> list[Change]:
         raise HistoryError("the history's schema does not exist: create it (CREATE SCHEMA), or check search_path")
     if executions and not ours:
         raise HistoryError("the history's database belongs to another program: name an empty one")
-    changes: list[Change] = []
+    changes: list[SchemaChange] = []
     version = 0
     if ours:
         ((version,),) = await connection.fetch("SELECT version FROM dkron_history")
     else:
-        changes.append(Change("CREATE TABLE dkron_history (version integer PRIMARY KEY)"))
-        changes.append(Change("INSERT INTO dkron_history VALUES (0)"))
+        changes.append(SchemaChange("CREATE TABLE dkron_history (version integer PRIMARY KEY)"))
+        changes.append(SchemaChange("INSERT INTO dkron_history VALUES (0)"))
     if scripts := outstanding(MIGRATIONS, version):
-        changes += [Change(script) for script in scripts]
-        changes.append(Change(f"UPDATE dkron_history SET version = {len(MIGRATIONS)}"))
+        changes += [SchemaChange(script) for script in scripts]
+        changes.append(SchemaChange(f"UPDATE dkron_history SET version = {len(MIGRATIONS)}"))
     if not external_run:
-        changes.append(Change(EXTERNAL_RUN))
+        changes.append(SchemaChange(EXTERNAL_RUN))
     if not act:
-        changes.append(Change(ACT))
+        changes.append(SchemaChange(ACT))
     if ours and not version_key:
-        changes.append(Change(VERSION_KEY, NO_KEY))
+        changes.append(SchemaChange(VERSION_KEY, NO_KEY))
     if not execution_key:
-        changes.append(Change(EXECUTION_KEY, NO_KEY))
+        changes.append(SchemaChange(EXECUTION_KEY, NO_KEY))
     if not runs:
-        changes.append(Change(RUNS, NO_VIEW))
+        changes.append(SchemaChange(RUNS, NO_VIEW))
     if not words:
-        changes.append(Change(WORDS, NO_INDEX))
+        changes.append(SchemaChange(WORDS, NO_INDEX))
     return changes

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final
 
 import msgspec
 
-from dkronpy.history.contract import ActQuery, Acts, Found
+from dkronpy.history.contract import AuditLog, AuditQuery, Found
 from dkronpy.history.rules import bounds, parts_of
-from dkronpy.model.activity import Act, Action
+from dkronpy.model.activity import Action, AuditEntry
 from dkronpy.model.execution import State
 
 if TYPE_CHECKING:
@@ -107,21 +107,21 @@ _LONGEST: Final = 250
 _PRUNED: Final = 2000
 
 _encode: Final = msgspec.json.Encoder().encode
-_decode: Final = msgspec.json.Decoder(Act).decode
+_decode: Final = msgspec.json.Decoder(AuditEntry).decode
 
 
-class SqlActs(Acts):
+class SqlAuditLog(AuditLog):
     def __init__(self, sql: SqlConnection) -> None:
         self._sql = sql
 
-    async def write(self, acts: Mapping[str, Act]) -> None:
+    async def write(self, acts: Mapping[str, AuditEntry]) -> None:
         rows = [
             (id, *map(_short, (act.by, act.action, act.kind, act.name, act.origin)), _encode(act))
             for id, act in acts.items()
         ]
         await self._sql.upsert("act", _ACT, ("id",), rows)
 
-    async def newest(self, query: ActQuery, limit: int) -> Sequence[Found]:
+    async def newest(self, query: AuditQuery, limit: int) -> Sequence[Found]:
         conditions, parameters = ["id >= :since"], dict[str, Any](since=query.since, limit=limit)
         if query.before:
             conditions.append("id < :before")

@@ -9,7 +9,7 @@ import msgspec
 
 from dkronpy.history.contract import DayCount, Position
 from dkronpy.history.rules import DAY, ENDED, IDLE, bounds, ended, newest_first
-from dkronpy.history.sql.statements import POSITION, Columns, SqlActs, count_statement, page_statements
+from dkronpy.history.sql.statements import POSITION, Columns, SqlAuditLog, count_statement, page_statements
 from dkronpy.history.tables import DayChange, Extent, Key, Piece, Tables
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.figures import JobFigures
@@ -64,7 +64,7 @@ _TAIL_START: Final = (
 class SqlTables(Tables):
     def __init__(self, sql: SqlConnection) -> None:
         self._sql = sql
-        self.acts = SqlActs(sql)
+        self.acts = SqlAuditLog(sql)
 
     async def _look_up(
         self, columns: str, table: str, wanted: Columns, rows: Collection[Sequence[Any]], where: str = ""

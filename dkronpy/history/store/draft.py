@@ -28,7 +28,7 @@ _DAY_BYTES = 80
 """The most bytes in a date and the value of its counters."""
 
 
-class Draft:
+class CommitDraft:
     def __init__(self, keys: HistoryKeys) -> None:
         self._keys = keys
         self.guards: set[str] = set()
@@ -92,13 +92,13 @@ class Draft:
             self._put(key, b"%d" % group)
         self.merge_limits[job] = group
 
-    def takes(self, other: Draft, max_parts: int) -> bool:
+    def takes(self, other: CommitDraft, max_parts: int) -> bool:
         """Whether both fit in one commit of `max_parts`."""
         parts = len(self.guards) + len(other.guards - self.guards)
         parts += len(self.operations) + len(other.operations) - len(self._replaced_by(other))
         return self._fits(parts, self.size + other.size, len(self.days.keys() | other.days.keys()), max_parts)
 
-    def add(self, other: Draft) -> None:
+    def add(self, other: CommitDraft) -> None:
         """Add the changes of a later draft."""
         self.size += other.size - sum([_size(self.operations[key]) for key in self._replaced_by(other)])
         self.size -= sum([_length(key) for key in self.guards & other.guards])
@@ -112,7 +112,7 @@ class Draft:
         self.outputs |= other.outputs
         self.merge_limits |= other.merge_limits
 
-    def _replaced_by(self, other: Draft) -> set[str]:
+    def _replaced_by(self, other: CommitDraft) -> set[str]:
         """Return the keys of the operations that a later draft would replace."""
         return self.operations.keys() & other.operations.keys()
 

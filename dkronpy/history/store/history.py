@@ -18,10 +18,10 @@ from dkronpy.history.contract import (
     HistoryError,
     HistoryFull,
     HistoryRejected,
-    Output,
     Query,
     Retention,
     Slice,
+    StoredOutput,
     decode_cursor,
 )
 from dkronpy.history.database import AT_ONCE, Turns
@@ -30,7 +30,7 @@ from dkronpy.history.rules import deleted, due, excess
 from dkronpy.history.store.draft import decode_figures, delete_figures, read_figures, write_figures
 from dkronpy.history.store.keys import HistoryKeys, decode_output, encode_output, place
 from dkronpy.history.store.queries import Reader
-from dkronpy.history.store.writer import Writer
+from dkronpy.history.store.writer import StoreWriter
 from dkronpy.store.contract import Conflict, Guard, Put, StoreError, StoreFull, TooLarge
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ if TYPE_CHECKING:
 
 
 async def prune(
-    writer: Writer,
+    writer: StoreWriter,
     retention: Retention,
     own: Mapping[str, Retention],
     kept: int,
@@ -76,7 +76,7 @@ def _within(policy: Retention, kept: int, output_limit: int) -> Retention:
     return replace(policy, count=min(policy.count, kept), failed_count=failed, output=min(policy.output, output_limit))
 
 
-async def delete(writer: Writer, job: str, until: int) -> int:
+async def delete(writer: StoreWriter, job: str, until: int) -> int:
     """Do `History.delete`."""
     records = await writer.load(job)
     gone = [record for record in records.oldest_first() if deleted(record, until)]
@@ -85,7 +85,7 @@ async def delete(writer: Writer, job: str, until: int) -> int:
     return len(gone)
 
 
-async def rewrite(writer: Writer, job: str, records: Mapping[Key, Execution | None]) -> None:
+async def rewrite(writer: StoreWriter, job: str, records: Mapping[Key, Execution | None]) -> None:
     """Do `History.rewrite`."""
     held = await writer.load(job)
     await writer.change([[(old, records[old.key])] for old in held.oldest_first() if old.key in records])
@@ -93,7 +93,7 @@ async def rewrite(writer: Writer, job: str, records: Mapping[Key, Execution | No
     writer.summaries[job] = (await writer.load(job)).summary()
 
 
-async def _prune_job(writer: Writer, job: str, policy: Retention, now: int, left: int) -> int:
+async def _prune_job(writer: StoreWriter, job: str, policy: Retention, now: int, left: int) -> int:
     """Delete at most `left` of the job's executions; return their number."""
     summary = writer.summaries[job]
     if summary is not None and writer.merge_limit(job) < 0 and not summary.needs_records(policy, now):
@@ -117,7 +117,7 @@ async def _prune_job(writer: Writer, job: str, policy: Retention, now: int, left
     return taken
 
 
-async def _drop_oldest(writer: Writer, job: str, summary: Summary, count: int, left: int) -> int:
+async def _drop_oldest(writer: StoreWriter, job: str, summary: Summary, count: int, left: int) -> int:
     """Delete a job's oldest runs without reading those that stay; return their number."""
     groups = summary.ran[: len(summary.ran) - count][:left]
     newest_first = await writer.records_after(job, place(groups[-1]))
@@ -131,7 +131,7 @@ async def _drop_oldest(writer: Writer, job: str, summary: Summary, count: int, l
     return len(gone[:left])
 
 
-async def _finish(writer: Writer, job: str, records: JobRecords) -> None:
+async def _finish(writer: StoreWriter, job: str, records: JobRecords) -> None:
     """Commit the changes, and update the job's summary."""
     if not records and writer.merge_limit(job) >= 0:
         await writer.set_merge_limit(job, -1)
@@ -160,7 +160,8 @@ class StoreHistory(History):
     """A history in `store`, which must be open while the history is. It keeps at most the newest `kept` runs of each
     job, as many skipped or missed fires, and the last `output_limit` bytes of each output.
 
-    Several servers may read and write (see `Writer`). A write that does not fit in one commit becomes visible in parts.
+    Several servers may read and write (see `StoreWriter`). A write that does not fit in one commit becomes visible in
+    parts.
     """
 
     figures_delay = 3600.0
@@ -176,7 +177,7 @@ class StoreHistory(History):
         self._kept = self.max_runs = kept
         self._output_limit = self.max_output = output_limit
         self._reader = Reader(store, self._keys)
-        self._writer: Writer | None = None
+        self._writer: StoreWriter | None = None
         self._turns = Turns(self._record)
 
     def output_limit(self, job: str) -> int:
@@ -230,13 +231,13 @@ class StoreHistory(History):
 
     async def output(
         self, job: str, group: int, attempt: int, node: str, *, offset: int = 0, limit: int = 1 << 20
-    ) -> Output:
+    ) -> StoredOutput:
         key = (job, group, attempt, node)
         with self._reading():
             held = await self._reader.outputs([key])
         return read(held[key], offset, limit, self._output_limit)
 
-    async def outputs(self, keys: Collection[Key], *, tail: int) -> dict[Key, Output]:
+    async def outputs(self, keys: Collection[Key], *, tail: int) -> dict[Key, StoredOutput]:
         with self._reading():
             held = await self._reader.outputs(keys)
         return {key: last_of(stretches, tail, self._output_limit) for key, stretches in held.items()}
@@ -291,17 +292,17 @@ class StoreHistory(History):
         tries = itertools.count()
         await self._attempt(lambda writer: writer.write(executions, chunks, sure=next(tries) > 0))
 
-    async def _change(self, work: Callable[[Writer], Awaitable[T]]) -> T:
+    async def _change(self, work: Callable[[StoreWriter], Awaitable[T]]) -> T:
         """Do work after all work that was accepted earlier."""
         return await self._turns.do(lambda: self._attempt(work))
 
-    async def _attempt(self, work: Callable[[Writer], Awaitable[T]]) -> T:
+    async def _attempt(self, work: Callable[[StoreWriter], Awaitable[T]]) -> T:
         """Do work, and repeat it if another server writes at the same time."""
         with _as_history():
             for _ in range(_TRIES):
                 try:
                     if self._writer is None or self._writer.superseded:
-                        self._writer = await Writer.take_over(
+                        self._writer = await StoreWriter.take_over(
                             self._store, self._keys, self._output_limit, self._landmark
                         )
                     self._writer.drop()
@@ -312,7 +313,7 @@ class StoreHistory(History):
 
     @contextmanager
     def _reading(self) -> Generator[None]:
-        """Do work that needs no `Writer`: reads, and writes of figures, which are safe from several servers."""
+        """Do work that needs no `StoreWriter`: reads, and writes of figures, which are safe from several servers."""
         self._turns.check_open()
         with _as_history():
             yield

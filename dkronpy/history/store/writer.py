@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from dkronpy.history.output import REPLACED, size_of, with_chunk
 from dkronpy.history.rules import keeps
-from dkronpy.history.store.draft import Draft
+from dkronpy.history.store.draft import CommitDraft
 from dkronpy.history.store.keys import (
     DayRecord,
     JobRecords,
@@ -38,7 +38,7 @@ _OUTPUTS_KNOWN: Final = 256
 _PAGE: Final = 500
 
 
-class Writer:
+class StoreWriter:
     """Writes until another server takes over. For one task at a time.
 
     Its methods raise StoreError. After Conflict, start the work again, with a new Writer if this one is `superseded`.
@@ -63,7 +63,7 @@ class Writer:
         self._merge_limits = merge_limits
         self._days: dict[str, DayRecord] = {}
         self._outputs: dict[Key, Stretches] = {}
-        self._draft = Draft(keys)
+        self._draft = CommitDraft(keys)
         self._swept: str | None = ""
         self.summaries: dict[str, Summary | None] = {}
         """By job. None: the job has changed, and its records must be read again."""
@@ -71,7 +71,7 @@ class Writer:
         """Another server may have written since, so what this writer knows may be wrong."""
 
     @classmethod
-    async def take_over(cls, store: Store, keys: HistoryKeys, output_limit: int, landmark: str) -> Writer:
+    async def take_over(cls, store: Store, keys: HistoryKeys, output_limit: int, landmark: str) -> StoreWriter:
         """Put a new mark in the store and return its writer. The first mark needs the key `landmark`, if given."""
         held = await store.get(keys.writer)
         guards = [Guard(keys.writer, held.revision if held else 0)]
@@ -98,7 +98,7 @@ class Writer:
 
     def drop(self) -> None:
         """Forget uncommitted changes."""
-        self._draft = Draft(self._keys)
+        self._draft = CommitDraft(self._keys)
 
     async def write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk], *, sure: bool) -> None:
         """Write as `History.write` does. Unless `sure`, assume that unknown keys are new. Raises Conflict if one is
@@ -129,7 +129,7 @@ class Writer:
         held = await self._store.get(self._keys.output(key))
         if held is None or size_of(decode_output(held.value)) != size:
             return
-        step = Draft(self._keys)
+        step = CommitDraft(self._keys)
         step.output(key, [(REPLACED + size, text)], absent=False)
         await self._add(step)
         await self.flush()
@@ -137,14 +137,14 @@ class Writer:
     async def change(self, steps: Iterable[Step]) -> None:
         """Do `steps` in order, each within one commit. The last ones may wait for `flush`."""
         for step in steps:
-            draft = Draft(self._keys)
+            draft = CommitDraft(self._keys)
             for old, new in step:
                 draft.change(old, new)
             await self._add(draft)
 
     async def set_merge_limit(self, job: str, group: int) -> None:
         """See `Draft.set_merge_limit`."""
-        draft = Draft(self._keys)
+        draft = CommitDraft(self._keys)
         draft.set_merge_limit(job, group)
         await self._add(draft)
 
@@ -167,7 +167,7 @@ class Writer:
 
     async def flush(self) -> None:
         """Commit the waiting changes."""
-        draft, self._draft = self._draft, Draft(self._keys)
+        draft, self._draft = self._draft, CommitDraft(self._keys)
         if not draft.operations:
             return
         totals = self._totals.copy()
@@ -195,7 +195,7 @@ class Writer:
         while len(self._outputs) > _OUTPUTS_KNOWN:
             del self._outputs[next(iter(self._outputs))]
 
-    async def _add(self, step: Draft) -> None:
+    async def _add(self, step: CommitDraft) -> None:
         if not self._draft.takes(step, self._store.max_parts):
             await self.flush()
         self._draft.add(step)
@@ -212,7 +212,7 @@ class Writer:
         outputs |= {key: decode_output(entry.value) if entry else () for key, entry in zip(unread, held, strict=True)}
         for chunk in chunks:
             key = (chunk.job, chunk.group, chunk.attempt, chunk.node)
-            step = Draft(self._keys)
+            step = CommitDraft(self._keys)
             stretches = with_chunk(outputs.get(key, ()), chunk.offset, chunk.data, self._output_limit)
             step.output(key, stretches, absent=key not in outputs)
             outputs[key] = stretches

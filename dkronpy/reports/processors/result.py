@@ -19,7 +19,7 @@ import msgspec
 from dkronpy.config import Settings
 from dkronpy.config.loading import config_directories
 from dkronpy.config.sources import SUFFIXES, read_config, scalar_text
-from dkronpy.history.contract import History, Output
+from dkronpy.history.contract import History, StoredOutput
 from dkronpy.model.execution import Execution, OutputChunk
 from dkronpy.model.job import Job
 from dkronpy.model.order import Key
@@ -53,13 +53,13 @@ class _LongOutput:
         else:
             self.parts.append((offset, end))
 
-    def read(self, offset: int, limit: int) -> Output:
+    def read(self, offset: int, limit: int) -> StoredOutput:
         size = self.parts[-1][1]
         for begin, end in self.parts:
             if end > offset:
                 start = max(begin, offset)
-                return Output(start, os.pread(self.file.fileno(), min(limit, end - start), start), size)
-        return Output(size, b"", size)
+                return StoredOutput(start, os.pread(self.file.fileno(), min(limit, end - start), start), size)
+        return StoredOutput(size, b"", size)
 
 
 def _key(chunk: OutputChunk) -> Key:
@@ -111,7 +111,7 @@ class LongOutputs:
         self._held[key] = held
         return held
 
-    async def read(self, key: Key, offset: int, limit: int) -> Output:
+    async def read(self, key: Key, offset: int, limit: int) -> StoredOutput:
         """Return a part of an output, as `History.output` does. Raises HistoryError."""
         if key in self._held:
             return await asyncio.to_thread(self._held[key].read, offset, limit)

@@ -47,7 +47,7 @@ WAIT: Final = 1.0
 """Consul answers a query for changes after this many seconds, even if there are none."""
 
 
-class Change(msgspec.Struct, array_like=True, omit_defaults=True):
+class KeyChange(msgspec.Struct, array_like=True, omit_defaults=True):
     """A changed key in an entry: its new value, or None if it was deleted. If the commit deleted the key without
     checking its revision, `seen` is the revision read just before."""
 
@@ -96,7 +96,7 @@ class _Reading:
                 data = pair.value or await _large(machines, number, name)
                 self.commits[revision] = self._commit(revision, _decode_changes(data))
 
-    def _commit(self, revision: int, changes: Sequence[Change]) -> Commit:
+    def _commit(self, revision: int, changes: Sequence[KeyChange]) -> Commit:
         """Return the commit's events. If two commits read the same key and then both deleted it, only the first one
         really did. Both are in this segment: it was the current one when the second commit read the key and when it was
         written."""
@@ -110,7 +110,7 @@ class _Reading:
         return tuple(events)
 
 
-class Log:
+class ConsulLog:
     """The log as one connection uses it."""
 
     def __init__(self, machines: Machines) -> None:
@@ -270,7 +270,7 @@ class Log:
 
 
 encode_changes: Final = msgspec.msgpack.Encoder().encode
-_decode_changes: Final = msgspec.msgpack.Decoder(list[Change]).decode
+_decode_changes: Final = msgspec.msgpack.Decoder(list[KeyChange]).decode
 _decode_pairs: Final = msgspec.json.Decoder(list[Pair]).decode
 
 

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from dkronpy.store.connections import CommitTasks, split_machines, tls_context
-from dkronpy.store.consul.log import HEAD, Change, Log, Segment, encode_changes
+from dkronpy.store.consul.log import HEAD, ConsulLog, KeyChange, Segment, encode_changes
 from dkronpy.store.consul.machines import PORT, ROOT, Machines
 from dkronpy.store.consul.transactions import (
     MAX_BODY,
@@ -64,7 +64,7 @@ class ConsulStore(Store):
     async def open(self) -> None:
         tls = tls_context("Consul", self._access, renewed_context) if self._tls else None
         machines = Machines(self._addresses, tls=tls, token=self._access.password, seconds=self._access.timeout)
-        log = Log(machines)
+        log = ConsulLog(machines)
         try:
             await machines.check_version()
             await log.open()
@@ -154,7 +154,7 @@ class _OpenConsul:
     """The parts of an open store."""
 
     machines: Machines
-    log: Log
+    log: ConsulLog
     watches: Watches
 
 
@@ -171,7 +171,7 @@ class _Transaction:
         unsure: Collection[str],
     ) -> None:
         self._name = f"{number:013x}"
-        self._changes: list[Change] = []
+        self._changes: list[KeyChange] = []
         self._ops: list[Op] = []
         self._guards: dict[int, int] = {}
         """By the number of an operation: the number of the guard that it checks."""
@@ -192,22 +192,22 @@ class _Transaction:
                     self._ops.append(Op("cas", _KEYS + key, operation.value, flags=number, index=revision))
                 else:
                     self._ops.append(Op("set", _KEYS + key, operation.value, flags=number))
-                self._changes.append(Change(key, operation.value))
+                self._changes.append(KeyChange(key, operation.value))
             elif not known[key]:
                 self._ops.append(_check(key, 0))
             elif key in unsure:
                 # This also succeeds if the key is gone by now. Watches sort that out (see `Change.seen`).
                 self._ops.append(Op("delete-cas", _KEYS + key, index=known[key]))
-                self._changes.append(Change(key, None, known[key]))
+                self._changes.append(KeyChange(key, None, known[key]))
             else:
                 self._ops.append(Op("delete", _KEYS + key))
-                self._changes.append(Change(key, None))
+                self._changes.append(KeyChange(key, None))
 
     def broken(self, failed: Iterable[int]) -> int | None:
         """Return the number of the first guard that is checked by one of the failed operations."""
         return min((self._guards[number] for number in failed if number in self._guards), default=None)
 
-    async def body(self, log: Log, segment: Segment) -> tuple[bytes, int | None]:
+    async def body(self, log: ConsulLog, segment: Segment) -> tuple[bytes, int | None]:
         """Return the request, and the size of its log entry if it changes anything. If the entry is too large for the
         request, write it separately first. Raises TooLarge, and Unavailable if that write fails."""
         if not self._changes:

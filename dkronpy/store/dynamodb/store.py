@@ -32,7 +32,7 @@ _GROWTH: Final = 1.3
 """The factor by which the time between polls grows while they find nothing."""
 
 
-class Log:
+class TableLog:
     """The `ChangeLog` of a table. It passes on this process's own commits without polling."""
 
     def __init__(self, table: Table) -> None:
@@ -127,7 +127,7 @@ class DynamoDbStore(Store):
     async def open(self) -> None:
         table = Table(self._place, self._access)
         await table.open()
-        log = Log(table)
+        log = TableLog(table)
         queue = TransactionQueue(table, seconds=self._access.timeout, wrote=log.committed)
         self._opened = _OpenTable(table, queue, Watches(log, self._access.patience))
 

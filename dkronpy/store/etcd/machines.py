@@ -13,7 +13,7 @@ from dkronpy.store.connections import Failover, Failure, connect_timeout
 from dkronpy.store.contract import StoreError, Unavailable
 from dkronpy.tasks import uncancelled
 from dkronpy.tls.grpc import channel_credentials
-from dkronpy.tls.outgoing import Files, UnusableFile
+from dkronpy.tls.outgoing import TlsFiles, UnusableFile
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -84,7 +84,7 @@ def calling(meaning: type[StoreError] = Unavailable) -> AbstractContextManager[N
 def credentials(access: StoreAccess) -> grpc.ChannelCredentials:
     """Return credentials for TLS. Raises Unavailable for a file that can't be used."""
     try:
-        return channel_credentials("etcd", Files(*access.tls_files))
+        return channel_credentials("etcd", TlsFiles(*access.tls_files))
     except UnusableFile as error:
         raise Unavailable(str(error)) from error
 

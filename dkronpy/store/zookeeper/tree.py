@@ -228,7 +228,7 @@ class Verdict(Enum):
     """It depends on the draft's other commits, or there is no room."""
 
 
-class Draft:
+class TransactionDraft:
     """A transaction in preparation. Its commits become the batch after the newest one in an image."""
 
     LINKS: Final = 2

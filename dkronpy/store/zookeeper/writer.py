@@ -14,7 +14,7 @@ from kazoo.protocol import serialization as zk
 
 from dkronpy.store.contract import Conflict, OutcomeUnknown, StoreError, Unavailable
 from dkronpy.store.zookeeper.session import Lost
-from dkronpy.store.zookeeper.tree import TURN, Draft, Verdict
+from dkronpy.store.zookeeper.tree import TURN, TransactionDraft, Verdict
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -200,7 +200,7 @@ class LogWriter:
         if unread := [key for waiting in self._waiting for key in image.unread(waiting.guards)]:
             await replica.learn(unread)
             return
-        draft = Draft(image, os.urandom(8))
+        draft = TransactionDraft(image, os.urandom(8))
         taken: list[_Waiting] = []
         doubtful = False
         for waiting in tuple(self._waiting):
@@ -225,7 +225,7 @@ class LogWriter:
         elif taken:
             await self._send(replica, draft, taken)
 
-    async def _send(self, replica: Replica, draft: Draft, taken: Sequence[_Waiting]) -> None:
+    async def _send(self, replica: Replica, draft: TransactionDraft, taken: Sequence[_Waiting]) -> None:
         batch = draft.batch()
         self._tries[draft.nonce] = _Try(draft.first, taken)
         for waiting in taken:
@@ -240,7 +240,7 @@ class LogWriter:
         if failed is None:
             replica.advance(draft.first, batch)
             self._fairness.won()
-        elif failed[0] < Draft.LINKS:
+        elif failed[0] < TransactionDraft.LINKS:
             await self._fairness.lost()
             await replica.step()
         else:

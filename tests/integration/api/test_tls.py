@@ -17,7 +17,7 @@ from aiohttp.test_utils import make_mocked_request
 from cryptography.x509.oid import ExtendedKeyUsageOID
 
 from dkronpy.agent.listening import listen
-from dkronpy.api.auth import Files, Tls
+from dkronpy.api.auth import HttpsFiles, Tls
 from dkronpy.client import AsyncClient, Client, ClientError, Refused, Untrusted
 from dkronpy.tls.pem import BadCertificate
 from tests.support.api_node import api_node
@@ -40,7 +40,7 @@ def folder(tmp_path: Path) -> Path:
 
 
 def tls_of(folder: Path, *, clients: bool = False) -> Tls:
-    return Tls(Files(folder / "server.pem", folder / "server.key", folder / "ca.pem" if clients else None))
+    return Tls(HttpsFiles(folder / "server.pem", folder / "server.key", folder / "ca.pem" if clients else None))
 
 
 @asynccontextmanager
@@ -190,6 +190,6 @@ def test_says_which_file_the_server_cannot_use(folder: Path) -> None:
         ("server", "gone.pem", "http-client-ca-file .*/gone.pem: the callers' authority expired on .*: renew it"),
         ("server", "server.key", "http-client-ca-file .*/server.key holds no certificate in PEM"),
     ):
-        files = Files(folder / f"{name}.pem", folder / f"{name}.key", clients and folder / clients)
+        files = HttpsFiles(folder / f"{name}.pem", folder / f"{name}.key", clients and folder / clients)
         with pytest.raises(BadCertificate, match=message):
             Tls(files)

@@ -9,14 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.backup.file import BackupError, Line, Run, Value, Writer
+from dkronpy.backup.file import BackupError, BackupWriter, Line, Run, Value
 from dkronpy.backup.restore import AHEAD, restore
 from dkronpy.backup.take import WHOLE, take
 from dkronpy.catalog.keys import Keys, encode
-from dkronpy.history.contract import ActQuery, History, Query
+from dkronpy.history.contract import AuditQuery, History, Query
 from dkronpy.history.sqlite.history import SqliteHistory
 from dkronpy.history.store.history import StoreHistory
-from dkronpy.model.activity import Act
+from dkronpy.model.activity import AuditEntry
 from dkronpy.model.credentials import Link, LinkSecret, WebSession
 from dkronpy.model.execution import Execution, Origin, OutputChunk, State, Trigger
 from dkronpy.model.figures import Figures, JobFigures
@@ -123,7 +123,7 @@ async def lines_of(store: Store, history: History, *, page: int = 4) -> list[Lin
 
 
 async def saved(path: Path, store: Store, history: History) -> None:
-    with Writer(path) as writer:
+    with BackupWriter(path) as writer:
         await take(store, history, KEYS, writer.write, backend="any", now=T, page=4, progress=lambda _: None)
         writer.finish()
 
@@ -182,7 +182,7 @@ async def test_backup_and_restore_between_all_stores(tmp_path: Path, source: str
 async def test_the_record_of_acts_is_whole(tmp_path: Path) -> None:
     """Acts that have left the store go back to the history, or to the store if the history keeps none."""
     acts = {
-        f"{T + number:020d}-00000{number}": Act(T + number, "anna", "created", "job", f"j{number}")
+        f"{T + number:020d}-00000{number}": AuditEntry(T + number, "anna", "created", "job", f"j{number}")
         for number in range(4)
     }
     path, again = tmp_path / "backup", tmp_path / "again"
@@ -194,7 +194,7 @@ async def test_the_record_of_acts_is_whole(tmp_path: Path) -> None:
     async with opened("sqlite", tmp_path / "two") as (store, history):
         await restore(path, store, history, KEYS, overwrite=False, progress=lambda _: None)
         assert history.acts is not None
-        assert dict(await history.acts.newest(ActQuery(), 10)) == acts
+        assert dict(await history.acts.newest(AuditQuery(), 10)) == acts
         assert await held(store) == {}
         await saved(again, store, history)
         with pytest.raises(BackupError, match="not empty"):

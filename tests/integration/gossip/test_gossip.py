@@ -34,7 +34,7 @@ from dkronpy.gossip.codec.messages import (
 )
 from dkronpy.gossip.context import GossipError, NameTakenError, SendPacket, UnreachableError
 from dkronpy.gossip.driver import Driver
-from dkronpy.gossip.files import Files, Remembered
+from dkronpy.gossip.files import GossipFiles, Remembered
 from dkronpy.gossip.gossip import Gossip, GossipSettings
 from dkronpy.gossip.profile import LOCAL
 from dkronpy.model.member import MemberStatus
@@ -168,14 +168,14 @@ async def test_a_vanished_node_has_failed_and_a_leaving_one_has_left(tmp_path: P
 
 
 async def test_forgets_members_that_are_being_saved(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    saving, saved, save = threading.Event(), threading.Event(), Files.save
+    saving, saved, save = threading.Event(), threading.Event(), GossipFiles.save
 
-    def slow(files: Files, remembered: Remembered) -> None:
+    def slow(files: GossipFiles, remembered: Remembered) -> None:
         saving.set()
         saved.wait(30)
         save(files, remembered)
 
-    monkeypatch.setattr(Files, "save", slow)
+    monkeypatch.setattr(GossipFiles, "save", slow)
     async with our_node(tmp_path, "n1", profile=FAST) as first, our_node(tmp_path, "n2", profile=FAST) as second:
         assert await first.gossip.join([second.address]) == 1
         assert await asyncio.to_thread(saving.wait, 30)
@@ -188,15 +188,15 @@ async def test_forgets_members_that_are_being_saved(tmp_path: Path, monkeypatch:
 
 
 async def test_saves_members_again_after_a_failure(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    failed, save = threading.Event(), Files.save
+    failed, save = threading.Event(), GossipFiles.save
 
-    def full_at_first(files: Files, remembered: Remembered) -> None:
+    def full_at_first(files: GossipFiles, remembered: Remembered) -> None:
         if not failed.is_set():
             failed.set()
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
         save(files, remembered)
 
-    monkeypatch.setattr(Files, "save", full_at_first)
+    monkeypatch.setattr(GossipFiles, "save", full_at_first)
     async with our_node(tmp_path, "n1", profile=FAST) as node:
         assert await asyncio.to_thread(failed.wait, 30)
         node.gossip.set_tags({"new": "tag"})

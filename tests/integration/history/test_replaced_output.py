@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from dkronpy.history.contract import Output
+from dkronpy.history.contract import StoredOutput
 from dkronpy.model.execution import State
 from dkronpy.model.retention import NO_LIMIT
 from tests.integration.history.conftest import T0, piece, ran
@@ -17,21 +17,21 @@ RUN = ran("a", T0, output_size=30)
 OTHER = ran("a", T0, node="n2")
 DATA = bytes(range(65, 95))
 NOTE = b"Output in syslog"
-REPLACED = Output(30, NOTE, 30 + len(NOTE))
+REPLACED = StoredOutput(30, NOTE, 30 + len(NOTE))
 
 
 async def check(history: History) -> None:
     """Check that only the text is left, wherever one reads."""
     for offset in (0, 5, 30, -1000, -len(NOTE)):
         assert await history.output(*RUN.key, offset=offset) == REPLACED
-    assert await history.output(*RUN.key, offset=30, limit=6) == Output(30, b"Output", REPLACED.size)
-    assert await history.output(*RUN.key, offset=37, limit=2) == Output(37, b"in", REPLACED.size)
-    assert await history.output(*RUN.key, offset=-6) == Output(40, b"syslog", REPLACED.size)
-    assert await history.output(*RUN.key, offset=REPLACED.size) == Output(REPLACED.size, b"", REPLACED.size)
-    assert await history.outputs([RUN.key], tail=6) == {RUN.key: Output(40, b"syslog", REPLACED.size)}
+    assert await history.output(*RUN.key, offset=30, limit=6) == StoredOutput(30, b"Output", REPLACED.size)
+    assert await history.output(*RUN.key, offset=37, limit=2) == StoredOutput(37, b"in", REPLACED.size)
+    assert await history.output(*RUN.key, offset=-6) == StoredOutput(40, b"syslog", REPLACED.size)
+    assert await history.output(*RUN.key, offset=REPLACED.size) == StoredOutput(REPLACED.size, b"", REPLACED.size)
+    assert await history.outputs([RUN.key], tail=6) == {RUN.key: StoredOutput(40, b"syslog", REPLACED.size)}
     assert await history.outputs([RUN.key, OTHER.key], tail=1 << 20) == {
         RUN.key: REPLACED,
-        OTHER.key: Output(0, b"mine", 4),
+        OTHER.key: StoredOutput(0, b"mine", 4),
     }
 
 
@@ -64,14 +64,14 @@ async def test_keeps_output_that_was_not_expected(history: History) -> None:
     await history.replace_output(*RUN.key, NOTE, size=29)
     await history.replace_output(*RUN.key, NOTE, size=0)
     await history.replace_output(*OTHER.key, NOTE, size=0)
-    assert await history.output(*RUN.key) == Output(0, DATA, 30)
-    assert await history.output(*OTHER.key) == Output(0, b"", 0)
+    assert await history.output(*RUN.key) == StoredOutput(0, DATA, 30)
+    assert await history.output(*OTHER.key) == StoredOutput(0, b"", 0)
 
 
 async def test_a_deleted_run_leaves_nothing_behind(history: History) -> None:
     await history.write([RUN], [piece(RUN, 0, DATA)])
     await history.replace_output(*RUN.key, NOTE, size=30)
     await history.delete("a", until=T0)
-    assert await history.output(*RUN.key) == Output(0, b"", 0)
+    assert await history.output(*RUN.key) == StoredOutput(0, b"", 0)
     await history.write([ran("a", T0, State.FAILED)], [piece(RUN, 0, b"new")])
-    assert await history.output(*RUN.key) == Output(0, b"new", 3)
+    assert await history.output(*RUN.key) == StoredOutput(0, b"new", 3)

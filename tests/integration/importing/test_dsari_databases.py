@@ -17,7 +17,7 @@ import pytest
 from pymongo import MongoClient
 
 from dkronpy.history.mysql.history import connect_options
-from dkronpy.importing.dsari_runs import COLUMNS, Run, Runs, read_rows
+from dkronpy.importing.dsari_runs import COLUMNS, DsariRun, Runs, read_rows
 from tests.support.databases import MariaDb, MongoDb, Postgres, fresh
 from tests.support.dsari_data import ZONE, DsariHome
 from tests.support.servers import shared
@@ -30,7 +30,7 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> DsariHome:
     return DsariHome(tmp_path_factory.mktemp("dsari"))
 
 
-def runs_in(dsn: str, timezone: str = "") -> dict[str, list[Run]]:
+def runs_in(dsn: str, timezone: str = "") -> dict[str, list[DsariRun]]:
     with Runs(read_rows(dsn, "runs", COLUMNS, timezone)) as runs:
         return {job: list(runs.of(job)) for job in runs.jobs}
 

@@ -15,7 +15,7 @@ import msgspec
 import pytest
 
 from dkronpy.config import Settings
-from dkronpy.history.contract import HistoryError, Output
+from dkronpy.history.contract import HistoryError, StoredOutput
 from dkronpy.history.sqlite.history import SqliteHistory
 from dkronpy.model.execution import Execution, OutputChunk, State
 from dkronpy.model.job import Job
@@ -48,7 +48,7 @@ class Server:
 
     async def run(
         self, processors: dict[str, dict[str, str]], output: bytes = b"one\ntwo\n", *, first: int = 0, **fields: Any
-    ) -> tuple[Execution, Output]:
+    ) -> tuple[Execution, StoredOutput]:
         """Run processors on a new execution whose output arrives from `first` on. Return it, and its output
         afterwards."""
         times = {"started": NOON, "finished": NOON + 2 * SECOND}
@@ -131,7 +131,7 @@ async def test_files_stay_in_their_directory(start: Callable[..., Server], tmp_p
 
 async def test_forwarded_output_stays(start: Callable[..., Server], tmp_path: Path) -> None:
     _, kept = await start().run({"files": {"log_dir": str(tmp_path), "forward": "true"}})
-    assert kept == Output(0, b"one\ntwo\n", 8)
+    assert kept == StoredOutput(0, b"one\ntwo\n", 8)
 
 
 async def test_output_stays_if_one_processor_fails(
@@ -156,7 +156,7 @@ async def test_processors_get_what_the_history_drops(start: Callable[..., Server
     execution, kept = await start().run({"files": {"log_dir": f"{tmp_path}/logs"}}, output)
     path = tmp_path / "logs" / f"backup-{execution.id}.log"
     assert path.read_bytes() == output
-    assert kept == Output(len(output), str(path).encode(), len(output) + len(str(path)))
+    assert kept == StoredOutput(len(output), str(path).encode(), len(output) + len(str(path)))
 
 
 async def test_output_that_no_processor_reads_leaves_no_file_open(history: SqliteHistory, tmp_path: Path) -> None:
@@ -165,7 +165,7 @@ async def test_output_that_no_processor_reads_leaves_no_file_open(history: Sqlit
     for job in ("backup", "other"):
         await outputs.keep([OutputChunk(job, NOON, 1, "db1", 0, bytes(300_000))])
     assert len(os.listdir("/proc/self/fd")) == len(before) + 1
-    assert await outputs.read(("backup", NOON, 1, "db1"), 299_999, 10) == Output(299_999, b"\0", 300_000)
+    assert await outputs.read(("backup", NOON, 1, "db1"), 299_999, 10) == StoredOutput(299_999, b"\0", 300_000)
     outputs.close()
     assert len(os.listdir("/proc/self/fd")) == len(before)
 

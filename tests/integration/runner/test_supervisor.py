@@ -16,7 +16,7 @@ from dkronpy.runner import process
 from dkronpy.runner.directories import Directories
 from dkronpy.runner.journal import Accepted
 from dkronpy.runner.local_execution import LocalExecution
-from dkronpy.runner.spool import Output
+from dkronpy.runner.spool import SpoolOutput
 from dkronpy.runner.supervisor import Supervisor
 from tests.integration.runner.conftest import alive
 
@@ -52,7 +52,7 @@ def ended(supervisor: Supervisor, spool: Path, timeout: int = 0) -> LocalExecuti
     """Return an execution whose process has ended, which the supervisor doesn't know yet."""
     order = Order("job", 1, 1, "node", "shell", {})
     accepted = Accepted("id", order.key, time.time_ns(), process=True, timeout=timeout, grace=0, memory=0)
-    execution = LocalExecution(accepted, Output(spool))
+    execution = LocalExecution(accepted, SpoolOutput(spool))
     supervisor.start(execution, ShellConfig(argv=("echo", "done")), order)
     while alive(execution.main.pid):
         time.sleep(0.001)

@@ -16,16 +16,16 @@ import pytest
 from dkronpy.agent import activity_log
 from dkronpy.agent.activity_log import ActivityLog
 from dkronpy.agent.startup import StartError
-from dkronpy.catalog.acts import ArchivedStore
+from dkronpy.catalog.audit import ArchivedStore
 from dkronpy.catalog.controls import Controls
-from dkronpy.model.activity import Act
+from dkronpy.model.activity import AuditEntry
 from dkronpy.store.contract import Unavailable
 from tests.support.memory_store import Fault, MemoryData
 from tests.unit.catalog.server import KEYS, NOW, server
 
 AT = 1_795_000_000_123_456_789
-ACT = Act(AT, "anna", "deleted", "job", "grüße", origin="192.0.2.1")
-REFUSED = Act(AT, "ben", "refused", "job", "a", origin="192.0.2.2", count=2)
+ACT = AuditEntry(AT, "anna", "deleted", "job", "grüße", origin="192.0.2.1")
+REFUSED = AuditEntry(AT, "ben", "refused", "job", "a", origin="192.0.2.2", count=2)
 
 
 @pytest.fixture(autouse=True)

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from dkronpy.api.execution_reader import ExecutionReader
 from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.mirror import Held, Mirror
+from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.output_feed import OutputFeed
 from dkronpy.history.contract import Query
 from dkronpy.model.execution import Execution, State
@@ -38,7 +38,7 @@ async def test_pages_are_the_whole_list(placed: list[tuple[Execution, str]], lim
     await history.open()
     for execution, place in placed:
         if place != "history":
-            mirror.executions.setdefault(execution.job, {})[execution.key] = Held(execution, 1)
+            mirror.executions.setdefault(execution.job, {})[execution.key] = Versioned(execution, 1)
         if place != "store":
             await history.write([execution], [])
     reader = ExecutionReader(mirror, history, OutputFeed())

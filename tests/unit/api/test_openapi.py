@@ -17,7 +17,7 @@ from dkronpy import client
 from dkronpy.api.access import need_of
 from dkronpy.api.openapi import document
 from dkronpy.api.shapes import ExecutionShape, MemberShape
-from dkronpy.model.activity import Action, Kind
+from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.execution import Reason, State, Trigger
 from dkronpy.model.job import JobStatus
 from tests.support.api_node import api_node
@@ -109,7 +109,7 @@ def test_enumerations_match_the_models(spec: dict[str, Any]) -> None:
         (Trigger, record["trigger"]["enum"]),
         (JobStatus, schemas["Job"]["properties"]["status"]["enum"]),
         (Action, schemas["Action"]["enum"]),
-        (Kind, schemas["ObjectKind"]["enum"]),
+        (ObjectKind, schemas["ObjectKind"]["enum"]),
     ):
         assert set(enum) == set(values)
 

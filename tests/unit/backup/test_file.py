@@ -12,7 +12,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.backup.file import BackupError, Counted, Header, Line, Piece, Run, Value, Writer, read
+from dkronpy.backup.file import BackupError, BackupWriter, Counted, Header, Line, Piece, Run, Value, read
 from dkronpy.files.kinds import BACKUP
 from dkronpy.model.execution import Execution, OutputChunk, State
 from dkronpy.model.figures import Figures, JobFigures
@@ -28,7 +28,7 @@ LINES: list[Line] = [
 
 
 def write(path: Path) -> None:
-    with Writer(path) as writer:
+    with BackupWriter(path) as writer:
         for line in LINES:
             writer.write(line)
         end = writer.finish()
@@ -46,7 +46,7 @@ def test_reads_what_was_written_and_only_the_owner_may_read(tmp_path: Path) -> N
 def test_an_interrupted_backup_keeps_the_previous_one(tmp_path: Path) -> None:
     path = tmp_path / "backup"
     write(path)
-    with Writer(path) as writer:
+    with BackupWriter(path) as writer:
         writer.write(LINES[0])
     assert list(read(path)) == LINES
     assert list(tmp_path.iterdir()) == [path]
@@ -134,7 +134,7 @@ def test_a_truncated_copy(tmp_path: Path) -> None:
 def test_unreadable_and_unwritable_files(tmp_path: Path) -> None:
     with (
         pytest.raises(BackupError, match=r"missing/backup\.part: No such file"),
-        Writer(tmp_path / "missing" / "backup"),
+        BackupWriter(tmp_path / "missing" / "backup"),
     ):
         pass
     with pytest.raises(BackupError, match="No such file"):

@@ -23,7 +23,7 @@ from dkronpy.config import (
     load,
     reloaded,
 )
-from dkronpy.config.keys import IGNORED, IGNORED_SWITCHES, Kind
+from dkronpy.config.keys import IGNORED, IGNORED_SWITCHES, ValueKind
 from dkronpy.config.loading import CONFIG
 from dkronpy.config.settings import KEYS
 from dkronpy.model.retention import MOST_RUNS, NO_LIMIT
@@ -867,7 +867,7 @@ def test_reports_change_at_run_time():
 
 def test_kinds():
     kinds = {name: key.kind for name, key in KEYS.items()}
-    assert {name for name, kind in kinds.items() if kind is Kind.LIST} == {
+    assert {name for name, kind in kinds.items() if kind is ValueKind.LIST} == {
         "join",
         "retry-join",
         "backend-machine",
@@ -880,8 +880,8 @@ def test_kinds():
         "auth-proxy-from",
         "sign-in-admins",
     }
-    assert {name for name, kind in kinds.items() if kind is Kind.TAGS} == {"tags"}
-    assert {name for name, kind in kinds.items() if kind is Kind.SWITCH} == {
+    assert {name for name, kind in kinds.items() if kind is ValueKind.TAGS} == {"tags"}
+    assert {name for name, kind in kinds.items() if kind is ValueKind.SWITCH} == {
         "server",
         "allow-unauthenticated",
         "allow-unencrypted",

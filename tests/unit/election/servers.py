@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.mirror import Held, Mirror
+from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.election.claims import Claims, Deposed
 from dkronpy.election.election import Election
 from dkronpy.election.leadership import Leadership
@@ -61,7 +61,7 @@ class Connections:
 class Term:
     """Leads until it is stopped or learns that a node has seen a higher epoch."""
 
-    def __init__(self, server: Server, epoch: Held[Epoch]) -> None:
+    def __init__(self, server: Server, epoch: Versioned[Epoch]) -> None:
         self._stopped = asyncio.Event()
         self._refused: Deposed | None = None
         self._server = server

@@ -10,18 +10,18 @@ import pytest
 from dkronpy.gossip.codec.framing import Keyring
 from dkronpy.gossip.codec.messages import Address
 from dkronpy.gossip.context import GossipError
-from dkronpy.gossip.files import Files, Remembered
+from dkronpy.gossip.files import GossipFiles, Remembered
 from dkronpy.gossip.serf.serf import Clocks
 
 OLD, NEW, OTHER = bytes(16), bytes(range(16)), bytes(range(32))
 
 
 def test_members_and_clocks_are_remembered_until_they_are_forgotten(tmp_path: Path) -> None:
-    files = Files(tmp_path / "gossip")
+    files = GossipFiles(tmp_path / "gossip")
     assert files.load() == Remembered()
     remembered = Remembered({"größe": Address("10.0.0.1", 8946), "n2": Address("::1", 1)}, Clocks(3, 4, 5))
     files.save(remembered)
-    assert Files(tmp_path / "gossip").load() == remembered
+    assert GossipFiles(tmp_path / "gossip").load() == remembered
     files.forget()
     files.forget()
     assert files.load() == Remembered()
@@ -30,12 +30,12 @@ def test_members_and_clocks_are_remembered_until_they_are_forgotten(tmp_path: Pa
 @pytest.mark.parametrize("damage", [b"", b"{", b'{"members": 7}', b"\xff"])
 def test_a_damaged_members_file_is_ignored(tmp_path: Path, damage: bytes, caplog: pytest.LogCaptureFixture) -> None:
     (tmp_path / "members.json").write_bytes(damage)
-    assert Files(tmp_path).load() == Remembered()
+    assert GossipFiles(tmp_path).load() == Remembered()
     assert "can't read the members" in caplog.text
 
 
 def test_installed_keys_survive_a_restart(tmp_path: Path) -> None:
-    files = Files(tmp_path)
+    files = GossipFiles(tmp_path)
     ring = files.keyring(OLD)
     assert ring.keys == (OLD,)
     ring.add(NEW)
@@ -50,7 +50,7 @@ def test_installed_keys_survive_a_restart(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("damage", [b"", b'{"keys": ["x"], "configured": ""}', b'{"keys": [], "configured": ""}'])
 def test_a_damaged_keyring_prevents_the_start(tmp_path: Path, damage: bytes) -> None:
-    files = Files(tmp_path)
+    files = GossipFiles(tmp_path)
     files.save_keyring(Keyring([OLD]), OLD)
     configured = (tmp_path / "keyring.json").read_text().split('"configured":"')[1][:64].encode()
     (tmp_path / "keyring.json").write_bytes(damage.replace(b'"configured": ""', b'"configured": "' + configured + b'"'))

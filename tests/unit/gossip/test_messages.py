@@ -13,7 +13,7 @@ from dkronpy.gossip.codec.messages import (
     Alive,
     Dead,
     IndirectPing,
-    Kind,
+    MessageType,
     Nack,
     NodeState,
     Ping,
@@ -212,7 +212,7 @@ def test_numbers_with_fractions() -> None:
 )
 def test_fields_of_the_wrong_type_are_rejected(fields: Any, wrong: str) -> None:
     with pytest.raises(CodecError, match=wrong):
-        decode_message(bytes((Kind.PING,)) + pack(fields))
+        decode_message(bytes((MessageType.PING,)) + pack(fields))
 
 
 @pytest.mark.parametrize(

@@ -11,14 +11,14 @@ from typing import Any
 
 import pytest
 
-from dkronpy.importing.dsari_runs import Run
+from dkronpy.importing.dsari_runs import DsariRun
 from dkronpy.importing.dsari_transfer import OutputError, execution, executions, output_size
 from dkronpy.model.requests import MAX_OUTPUT
 
 
-def run(trigger: dict[str, Any] | None = None, data: dict[str, Any] | None = None) -> Run:
+def run(trigger: dict[str, Any] | None = None, data: dict[str, Any] | None = None) -> DsariRun:
     times = (10**18, 10**18, 10**18 + 1000, 10**18 + 2000)
-    return Run("a b", "id1", *times, 0, "file", json.dumps(trigger or {}), json.dumps(data or {}))
+    return DsariRun("a b", "id1", *times, 0, "file", json.dumps(trigger or {}), json.dumps(data or {}))
 
 
 def test_trigger_and_returned_data() -> None:

@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from dkronpy.importing.dsari_runs import Run, Runs
+from dkronpy.importing.dsari_runs import DsariRun, Runs
 from dkronpy.model.times import rfc3339
 
 BERLIN = ZoneInfo("Europe/Berlin")
@@ -25,12 +25,12 @@ def on_25_october(run: str, *times: str, trigger: str = "schedule") -> tuple[Any
     )
 
 
-def read(*rows: tuple[Any, ...]) -> list[Run]:
+def read(*rows: tuple[Any, ...]) -> list[DsariRun]:
     with Runs(rows) as runs:
         return list(runs.of("a"))
 
 
-def utc(runs: list[Run]) -> dict[str, list[str]]:
+def utc(runs: list[DsariRun]) -> dict[str, list[str]]:
     return {run.id: [rfc3339(time)[11:19] for time in (run.fire, run.started, run.finished)] for run in runs}
 
 

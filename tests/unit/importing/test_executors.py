@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from dkronpy.client import NotFound
-from dkronpy.importing.changes import Kind
+from dkronpy.importing.changes import ChangeKind
 from dkronpy.importing.mapped import Mapped
 from dkronpy.importing.outlook import with_executors
 from dkronpy.model import executors
@@ -42,7 +42,7 @@ def test_an_executor_that_a_node_has():
 
 def test_an_executor_that_no_node_can_run_yet():
     ((kind, text),) = taken("mqtt", Server(mqtt=[])).changes
-    assert kind is Kind.MISSING
+    assert kind is ChangeKind.MISSING
     assert text == "no node can run mqtt yet: see what it needs there in docs/executors.md"
 
 

@@ -13,7 +13,7 @@ from dkronpy.api.definitions import checked_job
 from dkronpy.executors.found import installed
 from dkronpy.executors.kubernetes.options import read_template
 from dkronpy.files.documents import Number
-from dkronpy.importing.changes import Kind
+from dkronpy.importing.changes import ChangeKind
 from dkronpy.importing.kubernetes import manifests, read_cron_jobs, with_former_names
 from dkronpy.importing.mapped import Mapped
 from dkronpy.model.executors import check
@@ -162,7 +162,7 @@ def test_the_whole_pod_is_kept_in_the_cluster() -> None:
     assert pod["containers"][0]["resources"] == {"limits": {"cpu": "0.50"}}
     found = read_template(config["template"])
     assert (found.metadata["labels"], found.pod_metadata["annotations"]) == ({"queue": "batch"}, {"a": "b"})
-    left_out = [change.text for change in job.changes if change.kind is Kind.LEFT_OUT]
+    left_out = [change.text for change in job.changes if change.kind is ChangeKind.LEFT_OUT]
     assert left_out == ["jobTemplate.spec.completions is not imported"]
 
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.importing.changes import Kind
+from dkronpy.importing.changes import ChangeKind
 from dkronpy.importing.dump import Dump, DumpError, from_documents, from_pairs
 from dkronpy.importing.mapped import Mapped
 from dkronpy.importing.mapping import mapped
@@ -70,7 +70,7 @@ def take(*jobs: dict[str, Any], executions: dict[str, Any] | None = None) -> lis
     return mapped(from_documents(list(jobs), executions), now=NOW)
 
 
-def kinds(job: Mapped) -> list[Kind]:
+def kinds(job: Mapped) -> list[ChangeKind]:
     assert not job.problem
     return [change.kind for change in job.changes]
 
@@ -82,7 +82,7 @@ def test_converts_all_jobs_of_a_real_dkron_1() -> None:
     assert {name: len(job.executions) for name, job in found.items()} == {
         name: len(listed) for name, listed in V1["executions"].items()
     }
-    assert {kind for job in found.values() for kind in kinds(job)} == {Kind.EVERY}
+    assert {kind for job in found.values() for kind in kinds(job)} == {ChangeKind.EVERY}
     assert found["weekdays"].document["processors"] == {"files": {"forward": "true"}}
     statuses = {name: job.document["status"] for name, job in found.items()}
     assert (statuses["failing"], statuses["job1"], statuses["once"]) == ("failed", "success", "")
@@ -93,9 +93,9 @@ def test_converts_all_jobs_of_a_real_dkron_4() -> None:
     assert len(found) == 9
     assert not any(job.problem for job in found)
     assert {job.name: kinds(job) for job in found if job.changes} == {
-        "failing": [Kind.EVERY],
-        "job1": [Kind.EVERY],
-        "logs": [Kind.NAMED_ZONE],
+        "failing": [ChangeKind.EVERY],
+        "job1": [ChangeKind.EVERY],
+        "logs": [ChangeKind.NAMED_ZONE],
     }
 
 
@@ -122,7 +122,7 @@ def test_long_names_stay_unique() -> None:
 def test_a_renamed_job_keeps_its_display_name_parent_and_hash() -> None:
     long = "j" * 70
     parent, child = take(v4(long, schedule="~ 0 3 * * *"), v4("child", parent_job=long, schedule=""))
-    assert kinds(parent) == [Kind.NAME]
+    assert kinds(parent) == [ChangeKind.NAME]
     assert parent.document["displayname"] == long
     assert parent.document["hash_id"] == long
     assert child.document["parent_job"] == parent.name
@@ -140,12 +140,12 @@ def test_name_collisions_are_reported() -> None:
         ("web", "web", []),
         ("web:2", "web:2", []),
         ("1.2.5", "1.2.5", []),
-        ("web|db", "web|db", [Kind.PATTERN]),
-        ("web.*", "web.*", [Kind.PATTERN]),
-        ("web:0", "web", [Kind.COUNT]),
+        ("web|db", "web|db", [ChangeKind.PATTERN]),
+        ("web.*", "web.*", [ChangeKind.PATTERN]),
+        ("web:0", "web", [ChangeKind.COUNT]),
     ],
 )
-def test_tags_of_dkron_1(value: str, written: str, expected: list[Kind]) -> None:
+def test_tags_of_dkron_1(value: str, written: str, expected: list[ChangeKind]) -> None:
     (job,) = take(v1(tags={"role": value}))
     assert job.document["tags"] == {"role": written}
     assert kinds(job) == expected
@@ -154,7 +154,7 @@ def test_tags_of_dkron_1(value: str, written: str, expected: list[Kind]) -> None
 def test_tags_of_dkron_4() -> None:
     (job,) = take(v4(tags={"role": "web|db", "zone": "a:b:1"}))
     assert job.document["tags"] == {"role": "web|db", "zone": "a"}
-    assert kinds(job) == [Kind.COUNT]
+    assert kinds(job) == [ChangeKind.COUNT]
 
 
 @pytest.mark.parametrize("value", ["web:many", "a:b:1"])
@@ -165,13 +165,13 @@ def test_ignores_meaningless_tag_counts(value: str) -> None:
 
 def test_several_tag_counts() -> None:
     (job,) = take(v1(tags={"role": "web:1", "dc": "eu:2"}))
-    assert kinds(job) == [Kind.COUNT]
+    assert kinds(job) == [ChangeKind.COUNT]
 
 
 def test_a_job_with_a_missing_parent_never_runs() -> None:
     (job,) = take(v1(parent_job="gone", schedule=""))
     assert (job.document["schedule"], job.document.get("parent_job")) == ("@manually", None)
-    assert kinds(job) == [Kind.PARENT]
+    assert kinds(job) == [ChangeKind.PARENT]
 
 
 def test_processors() -> None:
@@ -182,7 +182,7 @@ def test_processors() -> None:
         "processors.files.limit:",
         "processors.files.path:",
     ]
-    assert kinds(job) == [Kind.PROCESSOR, Kind.PROCESSOR]
+    assert kinds(job) == [ChangeKind.PROCESSOR, ChangeKind.PROCESSOR]
 
 
 def test_http_without_codes() -> None:
@@ -191,7 +191,7 @@ def test_http_without_codes() -> None:
     one, other = take(
         v1("one", executor="http", executor_config=config), v1("other", executor="http", executor_config=with_codes)
     )
-    assert (kinds(one), kinds(other)) == ([Kind.CODES], [])
+    assert (kinds(one), kinds(other)) == ([ChangeKind.CODES], [])
 
 
 def test_numbers_and_booleans_in_maps_of_texts() -> None:

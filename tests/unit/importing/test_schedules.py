@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.importing.changes import Kind
+from dkronpy.importing.changes import ChangeKind
 from dkronpy.importing.dkron_schedules import fires, translated
 from dkronpy.importing.dump import Dialect
 from dkronpy.model.times import parse_rfc3339, rfc3339
@@ -76,23 +76,23 @@ def test_schedules_that_dkron_rejects_are_reported(schedule: str) -> None:
     ("schedule", "dialect", "written", "kinds"),
     [
         ("0 30 2 * * *", V1, "0 30 2 * * *", []),
-        ("0 */15 * * *", V1, "0 */15 * * * *", [Kind.FIVE_FIELDS]),
+        ("0 */15 * * *", V1, "0 */15 * * * *", [ChangeKind.FIVE_FIELDS]),
         ("0 0 9 ? * MON-FRI", V1, "0 0 9 ? * MON-FRI", []),
-        ("*/90 * * * * *", V1, "0 * * * * *", [Kind.FIELDS]),
-        ("0 0 0 */10 * MON", V4, "0 0 0 1,11,21,31 * MON", [Kind.FIELDS]),
+        ("*/90 * * * * *", V1, "0 * * * * *", [ChangeKind.FIELDS]),
+        ("0 0 0 */10 * MON", V4, "0 0 0 1,11,21,31 * MON", [ChangeKind.FIELDS]),
         ("0 0 0 */10 * MON", V1, "0 0 0 */10 * MON", []),
         ("0 0 0 */10 * *", V4, "0 0 0 */10 * *", []),
         ("@daily", V1, "@daily", []),
-        ("@daily", V4, "@daily", [Kind.NAMED_ZONE]),
-        ("@every 90s", V1, "@every 90s", [Kind.EVERY]),
-        ("@every 1500ms", V1, "@every 1s", [Kind.FIELDS, Kind.EVERY]),
-        ("@every 500ms", V4, "@every 1s", [Kind.FIELDS, Kind.EVERY]),
-        ("@at 2018-01-01T00:00:00Z", V1, "@at 2018-01-01T00:00:00Z", [Kind.PAST]),
+        ("@daily", V4, "@daily", [ChangeKind.NAMED_ZONE]),
+        ("@every 90s", V1, "@every 90s", [ChangeKind.EVERY]),
+        ("@every 1500ms", V1, "@every 1s", [ChangeKind.FIELDS, ChangeKind.EVERY]),
+        ("@every 500ms", V4, "@every 1s", [ChangeKind.FIELDS, ChangeKind.EVERY]),
+        ("@at 2018-01-01T00:00:00Z", V1, "@at 2018-01-01T00:00:00Z", [ChangeKind.PAST]),
         ("TZ=UTC 0 0 0 * * *", V4, "TZ=UTC 0 0 0 * * *", []),
         ("~ ~ 3 * * *", V4, "~ ~ 3 * * *", []),
     ],
 )
-def test_translates_schedules(schedule: str, dialect: Dialect, written: str, kinds: list[Kind]) -> None:
+def test_translates_schedules(schedule: str, dialect: Dialect, written: str, kinds: list[ChangeKind]) -> None:
     text, changes = translated(schedule, "UTC", dialect, job="hashed", now=NOW)
     assert (text, [change.kind for change in changes]) == (written, kinds)
     parse(text, "UTC")
@@ -100,7 +100,7 @@ def test_translates_schedules(schedule: str, dialect: Dialect, written: str, kin
 
 def test_uses_the_servers_time_zone_by_default() -> None:
     _, changes = translated("0 0 3 * * *", "", V1, job="job1", now=NOW)
-    assert [change.kind for change in changes] == [Kind.ZONE]
+    assert [change.kind for change in changes] == [ChangeKind.ZONE]
 
 
 def _field(low: int, high: int) -> st.SearchStrategy[str]:

@@ -1,13 +1,13 @@
-"""The leader moves the record of acts from the store to the history."""
+"""The leader moves the audit log from the store to the history."""
 
 from __future__ import annotations
 
 import pytest
 
 from dkronpy.catalog.controls import Controls
-from dkronpy.history.contract import ActQuery, HistoryError
+from dkronpy.history.contract import AuditQuery, HistoryError
 from dkronpy.leader import upkeep
-from dkronpy.leader.upkeep import ActKeeper
+from dkronpy.leader.upkeep import AuditKeeper
 from tests.support.memory_history import MemoryActs
 from tests.support.memory_store import MemoryData
 from tests.unit.catalog.server import KEYS, NOW, server
@@ -28,7 +28,7 @@ async def test_acts_leave_the_store_once_they_are_in_the_history() -> None:
         for number in range(60):
             await controls.drain(f"n{number}", by="me")
         every = {id: held.value for id, held in mirror.activity.items()}
-        keeper = ActKeeper(store, mirror, acts, DAY)
+        keeper = AuditKeeper(store, mirror, acts, DAY)
 
         acts.broken = HistoryError("gone")
         with pytest.raises(HistoryError):
@@ -49,11 +49,11 @@ async def test_old_acts_leave_the_history() -> None:
         await controls.drain("a", by="me")
         now += DAY
         await controls.drain("b", by="me")
-        keeper = ActKeeper(store, mirror, acts, DAY)
+        keeper = AuditKeeper(store, mirror, acts, DAY)
         await keeper.step(0)  # the clock is not trusted yet
         assert len(acts.held) == 2
         await keeper.step(NOW + DAY + 1)
-        assert [act.name for _, act in await acts.newest(ActQuery(), 10)] == ["b"]
+        assert [act.name for _, act in await acts.newest(AuditQuery(), 10)] == ["b"]
 
 
 async def test_without_another_place_the_store_keeps_the_newest() -> None:
@@ -63,7 +63,7 @@ async def test_without_another_place_the_store_keeps_the_newest() -> None:
         for number in range(60):
             await controls.drain(f"n{number}", by="me")
         newest = sorted(mirror.activity)[-50:]
-        keeper = ActKeeper(store, mirror, None, DAY)
+        keeper = AuditKeeper(store, mirror, None, DAY)
         await keeper.step(0)
         await controls.drain("last", by="me")  # returns once the mirror shows everything before
         assert sorted(mirror.activity)[:-1] == newest

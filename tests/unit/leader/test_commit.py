@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.mirror import Held
+from dkronpy.catalog.mirror import Versioned
 from dkronpy.election.claims import Deposed
 from dkronpy.leader.commit import Committer
 from dkronpy.model.records import Cursor, Epoch
@@ -19,7 +19,7 @@ async def test_steps_down_if_the_store_takes_only_smaller_steps_than_planned() -
     store, keys = MemoryStore(), Keys("test")
     store.max_parts = 128
     await store.open()
-    committer = Committer(store, keys, Held(Epoch(1, "s1", 0), 0), None, lambda _: None)
+    committer = Committer(store, keys, Versioned(Epoch(1, "s1", 0), 0), None, lambda _: None)
     step = Step()
     step.cursor = Cursor(1)
     step.done.update(("kills", ("job", number, 1, "n1")) for number in range(committer.max_changes + 1))

@@ -14,7 +14,7 @@ import pytest
 
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.mirror import Held, Mirror
+from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.output_feed import OutputFeed
 from dkronpy.catalog.requests import Requests
 from dkronpy.config import Settings
@@ -90,7 +90,7 @@ class Bench:
     """A leader, its store and its jobs."""
 
     def __init__(
-        self, leader: Leader, epoch: Held[Epoch], store: SlowStore, jobs: Jobs, history: MemoryHistory
+        self, leader: Leader, epoch: Versioned[Epoch], store: SlowStore, jobs: Jobs, history: MemoryHistory
     ) -> None:
         self.leader = leader
         self.epoch = epoch

@@ -11,7 +11,7 @@ from dkronpy.model.checks import CheckStatus
 from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.job import Edit, Job
 from dkronpy.model.notification import Notification, Outage, Problem, Subject
-from dkronpy.notify.facts import Change, Facts, JobFacts, Success
+from dkronpy.notify.facts import Facts, JobChange, JobFacts, Success
 from dkronpy.notify.mail import compose
 from dkronpy.notify.message import as_html
 from dkronpy.notify.webhook import payload
@@ -60,7 +60,7 @@ class Chance(random.Random):
             tuple(self.execution() for _ in range(self.randrange(4))),
             self.text(),
             self.choice([None, Success(self.time(), self.text(), self.time(), self.time())]),
-            self.choice([(), (Change(Edit(NOW), ("tags",)),)]),
+            self.choice([(), (JobChange(Edit(NOW), ("tags",)),)]),
             self.choice([None, *TIMES]),
             self.random() < 0.5,
         )

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from dkronpy.model.execution import Execution, Origin, State
 from dkronpy.model.job import Edit, Job
-from dkronpy.notify.facts import Change, Facts, JobFacts
+from dkronpy.notify.facts import Facts, JobChange, JobFacts
 from dkronpy.notify.http import quoted
 from dkronpy.notify.mail import compose
 from dkronpy.notify.message import MAX_LINE, MAX_LINES, Message, as_html, as_text, last_lines, one_line, plain
@@ -31,7 +31,7 @@ def message_about(text: str, output: bytes) -> Message:
     job = Job("x", displayname=text, owner=text)
     origin = Origin(by=text)
     run = Execution("x", DUE, 1, "db1", State.FAILED, fire=DUE, started=DUE, finished=NOW, error=text, origin=origin)
-    change = Change(Edit(NOW, text, job), ("owner",))
+    change = JobChange(Edit(NOW, text, job), ("owner",))
     facts = JobFacts(failed("x", detail=text), job, (run,), last_lines(output), None, (change,), detailed=True)
     other = JobFacts(failed("y", detail=text))
     return write(Facts(notification(), (facts, other), NOW, "https://cron.example.com"))

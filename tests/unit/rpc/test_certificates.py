@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.serialization import (
 )
 from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 
-from dkronpy.rpc.tls import Files, Tls, check
+from dkronpy.rpc.tls import RpcTlsFiles, Tls, check
 from dkronpy.tls.pem import BadCertificate
 from tests.support.certificates import HOUR, Authority
 
@@ -32,8 +32,10 @@ fPELOjgKSPouZyRDPw7X7IgjZVDwlFbSCstP
 """A key of an unsupported curve, secp224k1."""
 
 
-def files(folder: Path, *, certificate: str = "node.pem", key: str = "node.key", authority: str = "ca.pem") -> Files:
-    return Files(folder / certificate, folder / key, folder / authority)
+def files(
+    folder: Path, *, certificate: str = "node.pem", key: str = "node.key", authority: str = "ca.pem"
+) -> RpcTlsFiles:
+    return RpcTlsFiles(folder / certificate, folder / key, folder / authority)
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from dkronpy.runner import directories
-from dkronpy.runner.spool import Output, segments
+from dkronpy.runner.spool import SpoolOutput, segments
 
 
 @pytest.fixture
@@ -24,7 +24,7 @@ def file(tmp_path: Path) -> Path:
 
 
 def test_it_has_the_whole_output_though_the_spool_does_not(spool: Path, file: Path):
-    output = Output(spool, cap=10)
+    output = SpoolOutput(spool, cap=10)
     output.copy_to(file.parent)
     assert file.read_bytes() == b"", "scripts may read it before there is output"
     output.append(b"0123456789" * 5)
@@ -37,11 +37,11 @@ def test_it_has_the_whole_output_though_the_spool_does_not(spool: Path, file: Pa
 
 @pytest.mark.parametrize("copied", [0, 3, 10, 25, 50])
 def test_another_runner_adds_what_is_missing(spool: Path, file: Path, copied: int):
-    output = Output(spool)
+    output = SpoolOutput(spool)
     output.append(b"0123456789" * 5)
     output.close()
     file.write_bytes((b"0123456789" * 5)[:copied])
-    output = Output.resume(spool)
+    output = SpoolOutput.resume(spool)
     output.copy_to(file.parent)
     output.append(b"end")
     output.close()
@@ -51,7 +51,7 @@ def test_another_runner_adds_what_is_missing(spool: Path, file: Path, copied: in
 def test_it_is_limited(spool: Path, file: Path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(directories, "LIMIT", 10)
     for _ in range(2):
-        output = Output.resume(spool)
+        output = SpoolOutput.resume(spool)
         output.copy_to(file.parent)
         for _ in range(3):
             output.append(b"12345678")
@@ -60,7 +60,7 @@ def test_it_is_limited(spool: Path, file: Path, monkeypatch: pytest.MonkeyPatch)
 
 
 def test_on_a_full_disk_the_spool_comes_first(spool: Path, file: Path, monkeypatch: pytest.MonkeyPatch):
-    output, pwrite = Output(spool), os.pwrite
+    output, pwrite = SpoolOutput(spool), os.pwrite
     output.copy_to(file.parent)
     output.append(b"earlier")
 
@@ -77,7 +77,7 @@ def test_on_a_full_disk_the_spool_comes_first(spool: Path, file: Path, monkeypat
 
 
 def test_it_gives_way_when_it_can_not_be_written(spool: Path, file: Path, monkeypatch: pytest.MonkeyPatch):
-    output, write = Output(spool), os.write
+    output, write = SpoolOutput(spool), os.write
     output.copy_to(file.parent)
 
     def full(descriptor: int, data: bytes) -> int:
@@ -102,7 +102,7 @@ def test_a_job_can_not_make_the_runner_write_elsewhere(spool: Path, file: Path, 
         lambda: file.mkdir(),
     ):
         replace()
-        output = Output.resume(spool)
+        output = SpoolOutput.resume(spool)
         output.copy_to(file.parent)
         output.append(b"x")
         output.close()
@@ -111,13 +111,13 @@ def test_a_job_can_not_make_the_runner_write_elsewhere(spool: Path, file: Path, 
 
 
 def test_a_job_can_delete_its_directory(spool: Path, file: Path):
-    output = Output(spool)
+    output = SpoolOutput(spool)
     output.copy_to(file.parent)
     file.unlink()
     file.parent.rmdir()
     output.append(b"x")
     output.close()
-    output = Output.resume(spool)
+    output = SpoolOutput.resume(spool)
     output.copy_to(file.parent)
     output.append(b"y")
     output.close()

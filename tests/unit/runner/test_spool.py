@@ -13,7 +13,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from dkronpy.runner.spool import INLINE, Output, Spool, read_output, segments, spool_name
+from dkronpy.runner.spool import INLINE, Spool, SpoolOutput, read_output, segments, spool_name
 
 
 @pytest.fixture
@@ -40,7 +40,7 @@ def whole(directory: Path, offset: int = 0) -> tuple[int, bytes]:
 
 
 def test_no_files_without_output(directory: Path):
-    output = Output(directory)
+    output = SpoolOutput(directory)
     assert (output.size, output.head, output.sha256()) == (0, b"", hashlib.sha256().hexdigest())
     output.remove()
     assert not directory.exists()
@@ -61,11 +61,11 @@ def test_the_newest_bytes_are_kept_across_takeovers(
     directory = tmp_path_factory.mktemp("out") / "run"
     reader, writer = os.pipe()
     os.set_blocking(reader, False)
-    output, everything = Output(directory, cap), b""
+    output, everything = SpoolOutput(directory, cap), b""
     for number, (piped, data) in enumerate(writes):
         if number == takeover:
             output.close()
-            output = Output.resume(directory, cap)
+            output = SpoolOutput.resume(directory, cap)
         if piped:
             os.write(writer, data)
             assert output.drain(reader)
@@ -95,10 +95,10 @@ def test_the_newest_bytes_are_kept_across_takeovers(
 
 
 def test_keeps_more_files_if_asked(directory: Path):
-    output = Output(directory, cap=10, files=4)
+    output = SpoolOutput(directory, cap=10, files=4)
     output.append(b"x" * 35)
     output.close()
-    output = Output.resume(directory, cap=10)
+    output = SpoolOutput.resume(directory, cap=10)
     output.append(b"y" * 25)
     assert segments(directory) == [20, 30, 40, 50]
     output.remove()
@@ -106,7 +106,7 @@ def test_keeps_more_files_if_asked(directory: Path):
 
 def test_drain_reports_when_no_process_can_write_any_more(directory: Path, pipe: tuple[int, int]):
     reader, writer = pipe
-    output = Output(directory)
+    output = SpoolOutput(directory)
     assert output.drain(reader)
     assert not directory.exists()
     os.write(writer, b"abc")
@@ -121,7 +121,7 @@ def test_drain_stops_at_its_limit(directory: Path, pipe: tuple[int, int]):
     fcntl.fcntl(writer, fcntl.F_SETPIPE_SZ, 1 << 20)
     os.write(writer, bytes(1 << 20))
     os.close(writer)
-    output = Output(directory)
+    output = SpoolOutput(directory)
     assert output.drain(reader, 1 << 16)
     assert output.size == 1 << 16
     assert not output.drain(reader, 1 << 20)
@@ -131,7 +131,7 @@ def test_drain_stops_at_its_limit(directory: Path, pipe: tuple[int, int]):
 
 def test_a_full_disk_drops_the_oldest_output_first(directory: Path, pipe, monkeypatch: pytest.MonkeyPatch):
     reader, writer = pipe
-    output = Output(directory, cap=100)
+    output = SpoolOutput(directory, cap=100)
     output.append(bytes(100) + b"a" * 50)
     splice, refusals = os.splice, [1]
 
@@ -178,7 +178,7 @@ def test_a_spool_keeps_its_id_as_long_as_it_has_a_journal(tmp_path: Path, place:
 
 
 def test_a_note_starts_on_a_new_line(tmp_path: Path):
-    output = Output(tmp_path / "out")
+    output = SpoolOutput(tmp_path / "out")
     output.note("one")
     output.note("two")
     output.append(b"half a line")

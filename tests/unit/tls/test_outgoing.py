@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.tls.outgoing import Files, UnusableFile, renewed_context
+from dkronpy.tls.outgoing import TlsFiles, UnusableFile, renewed_context
 from tests.support.certificates import Authority, make_certificates
 from tests.support.processes import HOST
 
@@ -15,8 +15,8 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
-def files(folder: Path) -> Files:
-    return Files(folder / "ca.pem", folder / "client.pem", folder / "client.key")
+def files(folder: Path) -> TlsFiles:
+    return TlsFiles(folder / "ca.pem", folder / "client.pem", folder / "client.key")
 
 
 def shake_hands(context: ssl.SSLContext, folder: Path) -> str:

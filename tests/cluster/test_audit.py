@@ -1,4 +1,4 @@
-"""The record of acts on a real server: in the history's database, and in a file that is rotated."""
+"""The audit log on a real server: in the history's database, and in a file that is rotated."""
 
 from __future__ import annotations
 

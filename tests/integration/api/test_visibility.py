@@ -9,7 +9,7 @@ from weakref import ref
 
 import pytest
 
-from dkronpy.api.access import CALLER, Caller, Sights
+from dkronpy.api.access import CALLER, Caller, Visibilities
 from dkronpy.model.access import Access, Level, Role
 from dkronpy.model.execution import Execution, ParentRun, Reason, State
 from tests.integration.api.conftest import NOW, create, events, problem
@@ -193,9 +193,9 @@ async def test_hidden_jobs_are_not_found_by_their_old_names(admin: Person, ben: 
 
 
 async def test_what_a_caller_saw_is_forgotten_with_its_roles(node: ApiNode) -> None:
-    sights = Sights(node.mirror)
+    visibilities = Visibilities(node.mirror)
     request: Any = {CALLER: Caller("ben", Access((Role("b", Level.VIEWER),)))}
-    assert sights.of(request) is sights.of(request)
+    assert visibilities.of(request) is visibilities.of(request)
     access = ref(request.pop(CALLER).access)
     gc.collect()
     assert access() is None

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.model.activity import Act
+from dkronpy.model.activity import AuditEntry
 from tests.integration.api.conftest import SECOND, job, recorded
 from tests.support.api_node import FakeKeyring, api_node
 from tests.support.signed_in import ADMIN, TOKENS, SignedIn
@@ -47,7 +47,7 @@ REFUSED = [
 
 
 async def test_secrets_are_in_no_act(tmp_path: Path) -> None:
-    archived: list[Act] = []
+    archived: list[AuditEntry] = []
     async with api_node(tmp_path, tokens=TOKENS, archive=lambda _, act: archived.append(act)) as node:
         node.now, node.cluster.keys = 1_795_000_000_000_000_000, FakeKeyring()
         headers = {"Authorization": f"Bearer {ADMIN}"}

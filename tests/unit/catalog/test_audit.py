@@ -9,11 +9,11 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from dkronpy.catalog import acts as module
-from dkronpy.catalog.acts import OF_ADDRESS, OF_ALL, ROW, Acts
+from dkronpy.catalog import audit as module
+from dkronpy.catalog.audit import OF_ADDRESS, OF_ALL, ROW, Auditor
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.writing import ORIGIN
-from dkronpy.model.activity import Act, Action, Kind
+from dkronpy.model.activity import Action, AuditEntry, ObjectKind
 from tests.support.memory_store import Fault, MemoryData, MemoryStore
 from tests.unit.catalog.server import KEYS, NOW, server
 
@@ -35,10 +35,10 @@ def hurried(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @asynccontextmanager
-async def recording(clock: type[Clock] = Clock) -> AsyncIterator[tuple[Acts, Mirror, MemoryStore, list[Act]]]:
-    archived: list[Act] = []
+async def recording(clock: type[Clock] = Clock) -> AsyncIterator[tuple[Auditor, Mirror, MemoryStore, list[AuditEntry]]]:
+    archived: list[AuditEntry] = []
     async with server(MemoryData()) as (store, mirror, _):
-        acts = Acts(store, mirror, KEYS, clock.read, lambda _, act: archived.append(act))
+        acts = Auditor(store, mirror, KEYS, clock.read, lambda _, act: archived.append(act))
         running = asyncio.create_task(acts.run())
         yield acts, mirror, store, archived
         running.cancel()
@@ -54,12 +54,12 @@ async def until(mirror: Mirror, condition: Callable[[], bool]) -> None:
             changed.clear()
 
 
-def refuse(acts: Acts, address: str, name: str = "a") -> None:
+def refuse(acts: Auditor, address: str, name: str = "a") -> None:
     ORIGIN.set(address)
-    acts.note("", Action.REFUSED, Kind.JOB, name, "GET /v1/jobs/{job}")
+    acts.note("", Action.REFUSED, ObjectKind.JOB, name, "GET /v1/jobs/{job}")
 
 
-def held(mirror: Mirror) -> list[Act]:
+def held(mirror: Mirror) -> list[AuditEntry]:
     return [mirror.activity[id].value for id in sorted(mirror.activity)]
 
 
@@ -71,7 +71,7 @@ async def test_the_same_acts_in_a_row_are_one_record_with_a_count() -> None:
         assert (held(mirror)[0].origin, held(mirror)[0].allowed) == ("192.0.2.1", False)
         assert [act.count for act in archived] == [1, 2, 4, 8, 16, 32, 64, 128, 256, 512]
         for _ in range(3):
-            acts.note("anna", Action.READ, Kind.KEYRING)
+            acts.note("anna", Action.READ, ObjectKind.KEYRING)
         assert [act.count for act in archived[10:]] == [1, 2, 3]
 
 
@@ -86,7 +86,7 @@ async def test_strangers_can_make_only_some_records() -> None:
         await until(mirror, lambda: sum(act.count for act in held(mirror)) == 3 * (OF_ADDRESS + OF_ALL))
         assert len(held(mirror)) == OF_ALL + 1
         for number in range(OF_ALL):  # people with rights are always named
-            acts.note("anna", Action.IMPORTED, Kind.RUN, f"job{number}")
+            acts.note("anna", Action.IMPORTED, ObjectKind.RUN, f"job{number}")
         await until(mirror, lambda: len(held(mirror)) == 2 * OF_ALL + 1)
 
 

@@ -14,7 +14,7 @@ from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.writing import ORIGIN, Writer, act_id
 from dkronpy.logs import FirstFailure
-from dkronpy.model.activity import MAX_DETAIL, Act, Action, Kind
+from dkronpy.model.activity import MAX_DETAIL, Action, AuditEntry, ObjectKind
 from dkronpy.model.units import SECOND
 from dkronpy.store.contract import MAX_PARTS, OutcomeUnknown, Put, Store, StoreError
 
@@ -41,15 +41,15 @@ LAST: Final = 3.0
 _AT_ONCE: Final = MAX_PARTS // 2
 _MAX_NAME: Final = 200
 
-Archive = Callable[[str, Act], None]
+Archive = Callable[[str, AuditEntry], None]
 """Keeps an act, given with its id, outside of the store."""
 
 
-def unarchived(id: str, act: Act) -> None:
+def unarchived(id: str, act: AuditEntry) -> None:
     """An `Archive` that keeps nothing."""
 
 
-class Acts(Writer):
+class Auditor(Writer):
     """Writes acts in the background: no request waits for them, or fails with them."""
 
     def __init__(
@@ -63,16 +63,16 @@ class Acts(Writer):
         super().__init__(store, mirror, keys, now)
         self._archive = archive
         self._began = 0
-        self._rows: dict[Act, str] = {}
+        self._rows: dict[AuditEntry, str] = {}
         """The id of each record, by the act without its time."""
         self._refused = Counter[str]()
         """The number of records of refusals, by address."""
-        self._counted: dict[str, Act] = {}
+        self._counted: dict[str, AuditEntry] = {}
         """The acts of this row by id, as they are now."""
-        self._unwritten: dict[str, Act] = {}
+        self._unwritten: dict[str, AuditEntry] = {}
         self._news = asyncio.Event()
 
-    def note(self, by: str, action: Action, kind: Kind, name: str = "", detail: str = "") -> None:
+    def note(self, by: str, action: Action, kind: ObjectKind, name: str = "", detail: str = "") -> None:
         """Record an act. If the same was done before in a row, only count it."""
         now = self._now()
         if not self._began <= now < self._began + ROW:
@@ -80,7 +80,9 @@ class Acts(Writer):
             self._rows.clear()
             self._refused.clear()
             self._counted.clear()
-        row = Act(0, _printable(by), action, kind, _printable(name), "", _printable(detail)[:MAX_DETAIL], ORIGIN.get())
+        row = AuditEntry(
+            0, _printable(by), action, kind, _printable(name), "", _printable(detail)[:MAX_DETAIL], ORIGIN.get()
+        )
         if not row.allowed:
             row = self._limited(row)
         if (id := self._rows.get(row)) is None:
@@ -94,12 +96,12 @@ class Acts(Writer):
             self._archive(id, act)
         self._news.set()
 
-    def _limited(self, row: Act) -> Act:
+    def _limited(self, row: AuditEntry) -> AuditEntry:
         """Return the row in which a refusal is counted."""
         if row not in self._rows and self._refused[row.origin] >= OF_ADDRESS:
-            row = Act(0, row.by, row.action, row.kind, origin=row.origin)
+            row = AuditEntry(0, row.by, row.action, row.kind, origin=row.origin)
         if row not in self._rows and self._refused.total() >= OF_ALL:
-            row = Act(0, "", row.action, row.kind)
+            row = AuditEntry(0, "", row.action, row.kind)
         if row not in self._rows:
             self._refused[row.origin] += 1
         return row
