@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import hashlib
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -50,4 +51,6 @@ def test_a_secret_is_given_to_the_run_alone(make_agent: Callable[..., Agent], wo
     files = [path for path in tmp_path.rglob("*") if path.is_file()]
     assert {"journal", "log"} <= {path.name for path in files}
     shown = (SECRET.encode(), base64.b64encode(SECRET.encode())[:-4])
-    assert not [path for path in files if any(text in path.read_bytes() for text in shown)]
+    for path in files:
+        with suppress(FileNotFoundError):  # the runner deletes its copy of an output once that is stored
+            assert not any(text in path.read_bytes() for text in shown), path

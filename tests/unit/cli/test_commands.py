@@ -57,12 +57,9 @@ def test_job_list_imports_only_what_it_needs(server: FakeServer) -> None:
     assert table[1].startswith("backup")
     assert {name for name in loaded if name.startswith("dkronpy.")} == {
         *("dkronpy.cli", "dkronpy.client", "dkronpy.model"),
-        *(f"dkronpy.cli.{name}" for name in ("main", "commands", "parser", "context", "exits", "output", "terminal")),
-        *(f"dkronpy.cli.{name}" for name in ("times", "tools", "jobs", "job_details", "fires")),
-        *(
-            f"dkronpy.client.{name}"
-            for name in ("api", "certificates", "connection", "encoding", "errors", "pieces", "transport", "waiting")
-        ),
+        *(f"dkronpy.cli.{name}" for name in ("main", "commands", "parser", "context", "output", "terminal")),
+        *(f"dkronpy.cli.{name}" for name in ("tools", "jobs", "job_details", "schedules")),
+        *(f"dkronpy.client.{name}" for name in ("api", "connection", "encoding", "transport", "values")),
         "dkronpy.model.units",
     }
     heavy = {"aiohttp", "asyncio", "email", "msgspec", "pydantic", "ssl", "subprocess", "yaml"}

@@ -13,7 +13,7 @@ from dkronpy.notify.facts import Gatherer
 from dkronpy.notify.message import Message, as_text
 from dkronpy.notify.writing import write
 from dkronpy.store.contract import Unavailable
-from tests.support.notifying import DAY, DUE, HOUR, MINUTE, NOW, SECOND, Held, World, failed, notification
+from tests.support.notifying import DAY, DUE, HOUR, MINUTE, NOW, SECOND, Versioned, World, failed, notification
 
 URL = "https://cron.example.com"
 
@@ -251,7 +251,7 @@ async def test_an_outage_that_ended_while_the_message_waited() -> None:
     await world.ran("x")
     about = failed("x")
     ended = msgspec.structs.replace(about.outage, ended=NOW + MINUTE, recovery_due=NOW + MINUTE)
-    world.mirror.states["x"] = Held(JobState(outage=ended), 1)
+    world.mirror.states["x"] = Versioned(JobState(outage=ended), 1)
     world.now += HOUR
     found = await text(world, about)
     assert found.startswith("x failed on db1, but works again: exit code 1\n")
