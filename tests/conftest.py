@@ -13,6 +13,7 @@ import pytest
 
 from dkronpy.model import executors
 from tests.support import consul, programs
+from tests.support.machine import MEMORY
 
 FULL = bool(os.environ.get("DKRONPY_FULL"))
 
@@ -22,6 +23,13 @@ if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
 
 # All servers of tests are local. Reading the system's certificates takes 0.2 s in each process that a test starts.
 os.environ["SSL_CERT_FILE"] = os.devnull
+
+# Waiting for the disk makes tests slow, and unsteady beside others. Only --full does it.
+if MEMORY and not FULL:
+    os.environ.setdefault("PYTEST_DEBUG_TEMPROOT", MEMORY)
+
+# Look for garbage less often. The fixtures below collect it where that matters.
+gc.set_threshold(20_000)
 
 EXAMPLES = 2000 if FULL else 20 if os.environ.get("DKRONPY_QUICK") else 50
 hypothesis.settings.register_profile("dkronpy", deadline=None, max_examples=EXAMPLES)

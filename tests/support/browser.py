@@ -59,9 +59,13 @@ class Browser:
             "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run",
             "--disable-background-networking", "--disable-component-update", "--disable-extensions",
             "--hide-scrollbars", "--force-color-profile=srgb",
+            # These save processor time: no spinners, and fewer processes.
+            "--force-prefers-reduced-motion", "--in-process-gpu", "--enable-features=NetworkServiceInProcess2",
+            "--disable-site-isolation-trials", "--disable-features=RenderDocument,SpareRendererForSitePerProcess",
         ):  # fmt: skip
             options.add_argument(argument)
         options.set_capability("goog:loggingPrefs", {"browser": "ALL", "performance": "ALL"})
+        options.add_experimental_option("perfLoggingPrefs", {"enablePage": False})
         self.driver = webdriver.Chrome(options=options, service=Service(_program("chromedriver"), port=free_port()))
         self.driver.set_page_load_timeout(90)
         self.driver.set_script_timeout(90)

@@ -15,6 +15,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from tests.support.machine import MEMORY
 from tests.support.processes import HOST, until
 from tests.support.servers import Server
 
@@ -26,7 +27,7 @@ class Database(Server):
 
     def __init__(self, folder: Path, *options: str, disk: bool = False) -> None:
         super().__init__(folder, *options)
-        self.data = Path(tempfile.mkdtemp(dir=None if disk or not os.path.isdir("/dev/shm") else "/dev/shm"))
+        self.data = Path(tempfile.mkdtemp(dir=None if disk else MEMORY))
         atexit.register(shutil.rmtree, self.data, ignore_errors=True)
         if os.geteuid() == 0 and self.unprivileged:
             os.chown(self.data, NOBODY, NOBODY)

@@ -5,16 +5,23 @@ from __future__ import annotations
 import pytest
 from xdist.scheduler import LoadScopeScheduling
 
+from tests.support import programs
+
+_DASHBOARD = "tests/cluster/dashboard/"
+
 
 class ByServers(LoadScopeScheduling):
-    """Keeps tests that share servers in one process: those of the dashboard, and otherwise those of a file. Each page
-    of the documentation has servers of its own."""
+    """Keeps tests that share servers in one process, so that each server starts once."""
 
     def _split_scope(self, nodeid: str) -> str:
-        if nodeid.startswith("tests/docs/"):
+        file = nodeid.partition("::")[0]
+        if file.startswith("tests/docs/"):  # each page has its own servers
             return nodeid
-        dashboard = "tests/cluster/dashboard/"
-        return dashboard if nodeid.startswith(dashboard) else nodeid.partition("::")[0]
+        if file.startswith(_DASHBOARD) and not file.endswith("test_scale.py"):
+            return f"{_DASHBOARD} {file < _DASHBOARD + 'test_p'}"  # two halves, or they would outlast all other tests
+        if file.startswith("tests/integration/") and (servers := programs.in_parameters(nodeid)):
+            return servers[0]
+        return file
 
 
 @pytest.hookimpl

@@ -26,6 +26,7 @@ from typing import IO, Any, TypeAlias
 
 from setproctitle import setproctitle
 
+from dkronpy.executors import found
 from dkronpy.node import runner_client
 from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.shell import inherited
@@ -33,10 +34,13 @@ from dkronpy.runner.shell import inherited
 ROOT = Path(__file__).resolve().parents[2]
 _IMPORTED = (
     "dkronpy.agent",
+    "dkronpy.cli.agent",
     "dkronpy.cli.main",
-    "dkronpy.history.sqlite",
+    "dkronpy.history.sqlite.history",
+    "dkronpy.history.store.history",
     "dkronpy.runner.__main__",
-    "dkronpy.store.etcd",
+    "dkronpy.store.embedded.store",
+    "dkronpy.store.etcd.store",
 )
 
 _addresses: dict[str, str] = {}
@@ -146,6 +150,8 @@ def _serve(descriptor: int, library: str) -> None:
     setproctitle("forks the agents of tests")  # the first title must be set before the environment changes
     for name in _IMPORTED:
         importlib.import_module(name)
+    for name in found._OWN:
+        found.find(name)
     runner_client._start_runner = start_runner
     gc.freeze()
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)

@@ -1,12 +1,26 @@
-"""Measures how slow this machine is, so that time limits for an idle machine can be extended on a loaded one."""
+"""What tests know about this machine: whether it can keep their files in memory, and how slow it is, so that time
+limits for an idle machine can be extended on a loaded one."""
 
 from __future__ import annotations
 
 import hashlib
+import os
 import threading
 import time
 from collections.abc import Generator
 from contextlib import contextmanager
+
+
+def _roomy(folder: str) -> bool:
+    """Whether a folder has room for the files of all tests, and lets them run programs from it."""
+    if not os.access(folder, os.W_OK):
+        return False
+    system = os.statvfs(folder)
+    return system.f_blocks * system.f_frsize >= 6 << 30 and not system.f_flag & os.ST_NOEXEC
+
+
+MEMORY = "/dev/shm" if _roomy("/dev/shm") else None
+"""A folder whose files are in memory, if there is one."""
 
 _WORK = b"x" * 400_000
 """Takes a little less than a millisecond to process."""

@@ -27,10 +27,14 @@ class Operation:
         return f"{self.method.upper()} {self.path}"
 
 
+def specification() -> dict[str, Any]:
+    """Return the content of openapi.yaml."""
+    return yaml.load(document().read_bytes(), yaml.CSafeLoader)
+
+
 @cache
 def operations() -> tuple[Operation, ...]:
-    spec = yaml.safe_load(document().read_bytes())
-    return tuple(_read(spec))
+    return tuple(_read(specification()))
 
 
 def _read(spec: dict[str, Any]) -> Iterator[Operation]:

@@ -62,12 +62,16 @@ BY_PARAMETER = {
 """The programs behind each test parameter that stands for a real server."""
 
 
+def in_parameters(nodeid: str) -> list[str]:
+    """Return the servers that a test's parameters name."""
+    words = nodeid.partition("[")[2].rstrip("]").split("-")
+    return [program for word, program in BY_PARAMETER.items() if word in words]
+
+
 def mark(item: pytest.Item) -> None:
     """Add the mark `needs` for the servers in a test's parameters."""
-    if item.nodeid.startswith(("tests/integration", "tests/cluster")):
-        words = item.nodeid.partition("[")[2].rstrip("]").split("-")
-        if found := [program for word, program in BY_PARAMETER.items() if word in words]:
-            item.add_marker(pytest.mark.needs(*found))
+    if item.nodeid.startswith(("tests/integration", "tests/cluster")) and (servers := in_parameters(item.nodeid)):
+        item.add_marker(pytest.mark.needs(*servers))
 
 
 def needed(item: pytest.Item) -> list[str]:

@@ -4,7 +4,6 @@ the end."""
 from __future__ import annotations
 
 import atexit
-import os
 import signal
 import subprocess
 import tempfile
@@ -13,6 +12,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar, Final, Self, TypeVar
 
+from tests.support.machine import MEMORY
 from tests.support.processes import HOST, free_port, until
 
 if TYPE_CHECKING:
@@ -154,7 +154,7 @@ def shared(kind: type[_S]) -> _S:
     """Return a server shared by all tests that don't disturb it. Its data is in memory if possible."""
     found = _shared.get(kind)
     if not isinstance(found, kind):
-        folder = tempfile.TemporaryDirectory(dir="/dev/shm" if os.path.isdir("/dev/shm") else None)
+        folder = tempfile.TemporaryDirectory(dir=MEMORY)
         atexit.register(folder.cleanup)
         found = kind(Path(folder.name))
         atexit.register(found.kill)

@@ -10,12 +10,11 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
 
 from dkronpy.api.sign_in.routes import BROWSED
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.databases import Postgres
-from tests.support.forked import ROOT
+from tests.support.operations import specification
 from tests.support.processes import until
 
 pytestmark = pytest.mark.needs("etcd")
@@ -77,7 +76,7 @@ def read_without_store(cluster: Cluster) -> None:
     assert "an execution failed on s1 after " in told[0]
     assert ", exit code 3 job=bad execution=" in told[0]
 
-    spec = yaml.safe_load((ROOT / "openapi.yaml").read_text())["paths"]
+    spec = specification()["paths"]
     paths = {path for path, item in spec.items() if "get" in item and "event" not in path} - NEEDS_THE_STORE - BROWSED
 
     def answers() -> dict[str, tuple[int, bool]]:

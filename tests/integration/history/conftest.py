@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import uuid
 from abc import abstractmethod
 from contextlib import asynccontextmanager, contextmanager
@@ -23,6 +22,7 @@ from dkronpy.history.store.history import StoreHistory
 from dkronpy.model.execution import Execution, OutputChunk, State
 from tests.support.databases import MariaDb, MongoDb, Postgres, fresh
 from tests.support.etcd import Etcd
+from tests.support.machine import MEMORY
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryStore
 from tests.support.servers import shared
@@ -208,7 +208,7 @@ def making(make: Callable[[Path, OutputLimit], History]) -> Generator[Make]:
             if isinstance(history, Borrowed):
                 history.give_back()
 
-    with TemporaryDirectory(dir="/dev/shm" if os.path.isdir("/dev/shm") else None) as folder:
+    with TemporaryDirectory(dir=MEMORY) as folder:
         yield opened
 
 
