@@ -87,9 +87,7 @@ paths:
       responses:
         "200":
           description: It is running.
-          content:
-            application/json:
-              schema: {type: object, required: [status], properties: {status: {type: string, enum: [alive]}}}
+          content: {application/json: {schema: {$ref: "#/components/schemas/Liveness"}}}
         "403": {$ref: "#/components/responses/Forbidden"}
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
         "421": {$ref: "#/components/responses/Misdirected"}
@@ -166,24 +164,7 @@ paths:
       responses:
         "200":
           description: The user.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [name, write, tokens, roles, allows, version, timezone]
-                properties:
-                  name: {type: string}
-                  groups: {type: array, items: {type: string}, description: "The groups that the identity provider names."}
-                  session: {type: boolean, description: "Whether the request has the cookie of a session, so that `POST /v1/sign-out` ends it."}
-                  write: {type: boolean, description: Whether they may write any job.}
-                  tokens: {type: boolean, description: Whether the server demands a sign-in.}
-                  roles: {type: array, items: {type: object}, description: "The roles, as in `/v1/roles`."}
-                  allows:
-                    type: array
-                    description: What the roles allow with the `job`; without one, with at least one job, with all jobs and with the cluster.
-                    items: {type: string, enum: [view, output, run, edit, view-all, edit-all, admin]}
-                  version: {type: string}
-                  timezone: {type: string, description: "The server's zone, in which jobs without a `timezone` run."}
+          content: {application/json: {schema: {$ref: "#/components/schemas/Caller"}}}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
@@ -199,21 +180,7 @@ paths:
       responses:
         "200":
           description: What the dashboard offers.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [tokens, provider]
-                properties:
-                  tokens: {type: boolean, description: Whether a token is accepted.}
-                  provider:
-                    type: object
-                    nullable: true
-                    description: The identity provider.
-                    required: [name, url]
-                    properties:
-                      name: {type: string}
-                      url: {type: string, description: "Where a browser begins to sign in, perhaps relative to `/v1/`. `?page=` is the part of the dashboard's address from its `#`, to which the browser then returns."}
+          content: {application/json: {schema: {$ref: "#/components/schemas/SignIn"}}}
         "403": {$ref: "#/components/responses/Forbidden"}
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
         "421": {$ref: "#/components/responses/Misdirected"}
@@ -275,9 +242,7 @@ paths:
       responses:
         "200":
           description: How many sessions there were.
-          content:
-            application/json:
-              schema: {type: object, required: [ended], properties: {ended: {type: integer}}}
+          content: {application/json: {schema: {$ref: "#/components/schemas/EndedSessions"}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
@@ -296,9 +261,7 @@ paths:
       responses:
         "200":
           description: Where the browser also ends its session at the identity provider; null if that has no such page.
-          content:
-            application/json:
-              schema: {type: object, required: [url], properties: {url: {type: string, nullable: true}}}
+          content: {application/json: {schema: {$ref: "#/components/schemas/SignedOut"}}}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
@@ -415,16 +378,7 @@ paths:
       responses:
         "200":
           description: The node.
-          content:
-            application/json:
-              schema:
-                allOf:
-                  - {$ref: "#/components/schemas/Node"}
-                  - type: object
-                    required: [jobs, jobs_total]
-                    properties:
-                      jobs: {type: array, items: {type: string}}
-                      jobs_total: {type: integer}
+          content: {application/json: {schema: {$ref: "#/components/schemas/NodeWithJobs"}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1475,13 +1429,7 @@ paths:
       responses: &graphResponses
         "200":
           description: The jobs, by name.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [jobs]
-                properties:
-                  jobs: {type: array, items: {$ref: "#/components/schemas/GraphJob"}}
+          content: {application/json: {schema: {$ref: "#/components/schemas/Graph"}}}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
@@ -1623,14 +1571,7 @@ paths:
       responses:
         "200":
           description: The trigger is stored.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [job_name, run]
-                properties:
-                  job_name: {type: string}
-                  run: {$ref: "#/components/schemas/Run"}
+          content: {application/json: {schema: {$ref: "#/components/schemas/UsedLink"}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
@@ -1853,9 +1794,7 @@ paths:
       responses:
         "200":
           description: Written.
-          content:
-            application/json:
-              schema: {type: object, required: [stored], properties: {stored: {type: integer, minimum: 0}}}
+          content: {application/json: {schema: {$ref: "#/components/schemas/Imported"}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1936,12 +1875,7 @@ paths:
       responses:
         "200": &recorded
           description: The report is stored. `execution` is the id of the run's execution.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [job_name, execution]
-                properties: {job_name: {type: string}, execution: {type: string}}
+          content: {application/json: {schema: {$ref: "#/components/schemas/Recorded"}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -2009,15 +1943,7 @@ paths:
       responses:
         "200": &pingUrl
           description: The URL.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [job_name, path, url]
-                properties:
-                  job_name: {type: string}
-                  path: {type: string, description: "The path on every server."}
-                  url: {type: string, description: "The whole URL; empty if the server has no `public-url`."}
+          content: {application/json: {schema: {$ref: "#/components/schemas/PingUrl"}}}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
@@ -2572,7 +2498,8 @@ paths:
       x-needs: edit-all
       summary: Create or replace a channel.
       description: |
-        Exactly one of `mail`, `webhook` and `apprise` must be given. `mail` can be an address or a list of them, and `webhook` a URL.
+        Exactly one field must say where messages go: the one that becomes the channel's `type`.
+        `mail` can be an address or a list of them, and `webhook` a URL.
 
         Secrets are encrypted in the store and can't be read back. Omitted secrets stay as they are; empty ones are removed. When the
         password or the headers would be sent to another server than before, they must be given again.
@@ -2765,30 +2692,7 @@ paths:
       responses:
         "200":
           description: The number of fires per minute, without excluded ones.
-          content:
-            application/json:
-              schema:
-                type: object
-                required: [start, minutes, total, tags]
-                properties:
-                  start: {type: string, format: date-time}
-                  minutes: {type: integer}
-                  total: {type: array, items: {type: integer}}
-                  tags:
-                    type: object
-                    description: "By `key=value`; `*` for jobs without tags."
-                    additionalProperties: {type: array, items: {type: integer}}
-                  jobs:
-                    type: array
-                    description: Up to 1000 jobs, those with most fires first.
-                    items:
-                      type: object
-                      required: [name, tags, fires, first]
-                      properties:
-                        name: {type: string}
-                        tags: {type: array, items: {type: string}, description: "As in `tags`."}
-                        fires: {type: integer}
-                        first: {type: string, format: date-time}
+          content: {application/json: {schema: {$ref: "#/components/schemas/Heatmap"}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -3169,154 +3073,72 @@ components:
       type: string
       enum: ["true", "false", "1", "0", ""]
 
-    Problem:
-      type: object
-      required: [type, title, status, detail, errors]
-      properties:
-        type: {type: string}
-        title: {type: string}
-        status: {type: integer}
-        detail: {type: string}
-        errors: {type: array, items: {$ref: "#/components/schemas/FieldError"}}
-
-    FieldError:
-      type: object
-      required: [field, message]
-      properties:
-        field: {type: string, description: "With dots inside nested fields; empty for the whole."}
-        message: {type: string}
-
-    Health:
-      type: object
-      required: [status, leader, leader_name, store]
-      properties:
-        status: {type: string, enum: [healthy, unhealthy]}
-        leader: {type: boolean, description: "Whether this node is the leader."}
-        leader_name: {type: string, nullable: true}
-        store: {type: string, enum: [ok, unavailable]}
-        stale_since: {$ref: "#/components/schemas/StaleSince"}
-        issues: {type: array, items: {type: string}}
-        warnings:
-          type: array
-          items: {type: string}
-          description: Faults that don't keep this server from working, or not yet.
-        alarms:
-          type: array
-          items: {type: string}
-          description: The names of the cluster's open alarms. They don't change the status. `/v1/overview` has their texts.
-        jobs_in_outage: {type: integer, description: "How many jobs have failed and not worked since, if there are any."}
-
-    Readiness:
-      type: object
-      required: [status, store]
-      properties:
-        status: {type: string, enum: [ready, stopping]}
-        store: {type: string, enum: [ok, unavailable]}
-        stale_since: {$ref: "#/components/schemas/StaleSince"}
-
-    StaleSince:
-      type: string
-      format: date-time
-      description: While the store is unavailable, the time when this server's copy of it was last up to date.
-
-    Index:
-      type: object
-      required: [agent, serf, tags]
-      properties:
-        agent:
-          type: object
-          description: The server's name and version, its store, and the time zone of jobs that have none.
-          additionalProperties: {type: string}
-        serf: {type: object, additionalProperties: {type: string}}
-        tags: {type: object, additionalProperties: {type: string}}
-
-    Member:
-      type: object
-      required: [id, Name, Addr, Port, Tags, Status, statusText, drained]
-      properties:
-        id: {type: string}
-        Name: {type: string}
-        Addr: {type: string}
-        Port: {type: integer}
-        Tags: {type: object, additionalProperties: {type: string}}
-        Status: {type: integer, minimum: 0, maximum: 4}
-        ProtocolMin: {type: integer}
-        ProtocolMax: {type: integer}
-        ProtocolCur: {type: integer}
-        DelegateMin: {type: integer}
-        DelegateMax: {type: integer}
-        DelegateCur: {type: integer}
-        statusText: {type: string, enum: [none, alive, leaving, left, failed]}
-        drained:
-          type: object
-          nullable: true
-          description: When and by whom it was drained; null if it is not drained.
-          required: [since, by]
-          properties:
-            since: {type: string, format: date-time}
-            by: {type: string, description: "The name of a token; `api` if there are none."}
-
-    Peer:
-      type: object
-      required: [node, address, state]
-      properties:
-        node: {type: string}
-        address: {type: string, description: "Its RPC address."}
-        state:
-          type: string
-          enum: [leader, follower, unreachable]
-          description: "`leader`: won the election. `unreachable`: can't be reached by the server that sends the response."
-
-    KeyReport:
-      type: object
-      required: [complete, members, answered, errors, keys, primary]
-      properties:
-        complete: {type: boolean, description: Whether every node has done it.}
-        members: {type: integer, description: The nodes that are alive.}
-        answered: {type: integer}
-        errors: {type: object, additionalProperties: {type: string}, description: "The errors, by node."}
-        keys: {type: object, additionalProperties: {type: integer}, description: "When listing: how many nodes have each key, in base64."}
-        primary: {type: object, additionalProperties: {type: integer}, description: "When listing: how many nodes encrypt with each key."}
-
-    Pause:
-      type: object
-      required: [paused]
-      properties:
-        paused: {type: boolean}
-        since: {type: string, format: date-time}
-        reason: {type: string}
-        by: {type: string}
-
-    RunId:
-      type: string
-      pattern: '^[0-9]{1,19}$'
-      description: Identifies a run of a job. It is the run's `group` as text.
-
-    Run:
-      type: object
-      required: [group, run_id]
-      properties:
-        group: {type: integer, format: int64}
-        run_id: {$ref: "#/components/schemas/RunId"}
-
-    RunResult:
-      type: object
-      required: [job_name, group, run_id, state, success, executions]
-      properties:
-        job_name: {type: string}
-        group: {type: integer, format: int64}
-        run_id: {$ref: "#/components/schemas/RunId"}
-        state:
-          type: string
-          enum: [waiting, running, ended]
-          description: "`waiting` until a node is chosen, and `ended` once all nodes are done and no retry is left."
-        success: {type: boolean, description: Whether the run has ended and every node succeeded.}
-        executions: {type: array, items: {$ref: "#/components/schemas/Execution"}}
-
     Warnings:
       type: array
       description: Likely mistakes in the request or the job, each with the fix. Missing if there are none.
       items: {$ref: "#/components/schemas/FieldError"}
+
+    CalendarDefinition:
+      type: object
+      properties:
+        description: {type: string, nullable: true, maxLength: 1000}
+        timezone: {type: string, nullable: true, maxLength: 1000, description: "The zone of its days. Empty: the job's zone."}
+        all_jobs: {type: boolean, nullable: true, default: false}
+        days:
+          type: array
+          nullable: true
+          maxItems: 1000
+          description: "`2026-12-24`, `2026-12-24..2027-01-02`, or `12-25` of every year."
+          items: {type: string, maxLength: 64}
+        holidays: {type: array, nullable: true, maxItems: 20, description: "As `DE` or `DE-BY`.", items: {type: string, maxLength: 64}}
+        icalendar:
+          type: string
+          nullable: true
+          maxLength: 10000000
+          description: "The text of an iCalendar file. If it takes more than 95 kB, only the times and titles of its events are stored."
+        blackouts: {type: array, nullable: true, maxItems: 20, items: {$ref: "#/components/schemas/Blackout"}}
+
+    FinishedExecution:
+      type: object
+      description: |
+        An execution from another system, with the fields that Dkron and dkronpy show. Other fields are ignored.
+      properties:
+        group: {type: integer, format: int64, minimum: 1, description: "When the run was due, in ns since 1970. Required without `run_id`."}
+        run_id: {$ref: "#/components/schemas/RunId"}
+        attempt: {type: integer, minimum: 1, default: 1}
+        node_name: {type: string, maxLength: 1000}
+        state:
+          type: string
+          nullable: true
+          description: "Default: `success` or `failed`, depending on the field `success`, or `lost` if the execution has not finished."
+          enum: [success, failed, timed_out, killed, lost, null]
+        success: {type: boolean, default: false}
+        started_at: {type: string, format: date-time, nullable: true}
+        finished_at: {type: string, format: date-time, nullable: true}
+        exit_code: {type: integer, nullable: true}
+        error: {type: string}
+        fire_time: {type: string, format: date-time, nullable: true, description: "When it was due. Default: the time of the `group`."}
+        external_id: {type: string, maxLength: 1000, description: The id that the run has in the other system.}
+        trigger: {type: string, enum: [schedule, manual, parent, backfill, create, file, link], default: schedule}
+        trigger_type: {type: string, maxLength: 1000}
+        trigger_description: {type: string, maxLength: 1000}
+        trigger_data: {type: object, nullable: true, description: "At most 100,000 bytes of JSON."}
+        env: {type: object, additionalProperties: {type: string}}
+        return_data: {description: "Any JSON, at most 100,000 bytes."}
+        output: {type: string, description: "At most 1 MiB. Send more in parts: repeat the execution with the next `output_offset`."}
+        output_base64: {type: string, description: "In place of `output`, if that is not UTF-8."}
+        output_offset: {type: integer, format: int64, minimum: 0, default: 0, description: Where this part of the output begins.}
+        output_size: {type: integer, format: int64, minimum: 0, nullable: true, description: "The size of all parts, in bytes."}
+        output_sha256: {type: string, description: The digest of all parts.}
+
+    Event:
+      type: object
+      description: One server-sent event.
+      required: [id, event, data]
+      properties:
+        id: {type: string}
+        event: {type: string}
+        data: {type: string, description: "JSON in one line."}
 
     # Written by .ci/shapes.py: don't edit from here
     Blackout:
@@ -3552,6 +3374,7 @@ components:
         executor_config: {command: date}
     Job:
       type: object
+      description: A job with its state.
       required: [id, name, displayname, timezone, schedule, owner, owner_email, success_count, error_count, last_success, last_error, disabled,
         tags, metadata, retries, dependent_jobs, parent_job, processors, concurrency, executor, executor_config, status, check, next, ephemeral,
         starts_at, expires_at, depends_on, schedules, spread, calendars, blackouts, hash, hash_id, retry, catchup, queue_limit, concurrency_groups,
@@ -3581,8 +3404,8 @@ components:
         retries: {type: integer}
         dependent_jobs:
           type: array
-          nullable: true
           items: {type: string}
+          nullable: true
         parent_job: {type: string}
         processors:
           type: object
@@ -4078,6 +3901,7 @@ components:
         limit: {type: integer, maximum: 10000, minimum: 1, nullable: true, default: 20, description: The most messages in an hour.}
     Channel:
       type: object
+      description: Where notifications go, without its secrets.
       required: [name, type, target, description, mail, webhook, notifier, notifier_config, default, cluster, rules, quiet, limit, secrets,
         fault, updated_at, updated_by]
       properties:
@@ -4145,6 +3969,17 @@ components:
         fault: {type: string, description: 'Why the channel can''t be used, and what to do; else empty.'}
         updated_at: {type: string, format: date-time, nullable: true}
         updated_by: {type: string}
+    ChangedChannel:
+      description: A channel after a write.
+      allOf:
+      - {$ref: '#/components/schemas/Channel'}
+      - type: object
+        required: [changed_secrets]
+        properties:
+          changed_secrets:
+            type: array
+            items: {type: string}
+            description: The secrets that differ from the stored ones.
     RoleFields:
       type: object
       required: [level]
@@ -4200,6 +4035,7 @@ components:
           description: Groups of the identity provider whose members have this role. `user:NAME` stands for one person, `*` for everybody.
     Role:
       type: object
+      description: What the holders of a role may do, and with which jobs.
       required: [name, level, description, jobs, owners, metadata, output, executors, users, tags, groups, built_in, updated_at, updated_by]
       properties:
         name: {type: string}
@@ -4232,9 +4068,932 @@ components:
         built_in: {type: boolean, description: Whether the role always exists and can't be changed.}
         updated_at: {type: string, format: date-time, nullable: true}
         updated_by: {type: string}
-    # to here.
+    Calendar:
+      type: object
+      description: Times when jobs do not run.
+      required: [name, description, timezone, all_jobs, days, holidays, holiday_days, icalendar, blackouts]
+      properties:
+        name: {type: string}
+        description: {type: string}
+        timezone: {type: string}
+        all_jobs: {type: boolean}
+        days:
+          type: array
+          items: {type: string}
+        holidays:
+          type: array
+          items: {type: string}
+        holiday_days:
+          type: array
+          items: {type: string}
+          description: The dates of `holidays`, computed when the calendar is written, so that every server excludes the same days.
+        icalendar: {type: string}
+        blackouts:
+          type: array
+          items: {$ref: '#/components/schemas/Blackout'}
+    ChangedCalendar:
+      description: A calendar after a write.
+      allOf:
+      - {$ref: '#/components/schemas/Calendar'}
+      - type: object
+        properties:
+          events:
+            allOf:
+            - {$ref: '#/components/schemas/CalendarEvents'}
+            description: What its iCalendar file excludes, if it has one.
+          warnings:
+            type: array
+            items: {$ref: '#/components/schemas/FieldError'}
+            description: Why the calendar may exclude less than you expect.
+    Act:
+      type: object
+      description: What somebody did, or tried if it was not `allowed`. `kind` and `name` say to what.
+      required: [id, at, by, action, kind, name, run_id, execution, detail, from, allowed, count]
+      properties:
+        id: {type: string}
+        at: {type: string, format: date-time}
+        by: {type: string, description: 'A token''s name, `api` without tokens, a node or one of its directories, or the link that was used.
+            Empty if it is not known.'}
+        action: {$ref: '#/components/schemas/Action'}
+        kind: {$ref: '#/components/schemas/ObjectKind'}
+        name: {type: string, description: 'Runs, links, pings and backfills have the name of their job; the scheduling, the settings and
+            the keyring have none.'}
+        run_id: {type: string, description: The run that was started or ended; otherwise empty.}
+        execution: {type: string, description: The execution that was ended; otherwise empty.}
+        detail: {type: string, description: 'A few words: the fields that changed, the reason of a pause, the description of a trigger,
+            the request that was refused.'}
+        from: {type: string, description: The address that the request came from. Empty if a node acted by itself.}
+        allowed: {type: boolean, description: False if the request was refused.}
+        count: {type: integer, description: How often this was done in a row. Refusals and acts that change nothing in the store are counted
+            for up to ten minutes.}
+    Action:
+      type: string
+      enum: [created, changed, enabled, disabled, deleted, restored, ran, ended, cleared, paused, resumed, drained, undrained, used, tested,
+        read, reported, imported, left, signed-in, signed-out, refused]
+    Alarm:
+      type: object
+      description: A fault of the cluster.
+      required: [name, text, since, by]
+      properties:
+        name: {type: string}
+        text: {type: string, description: What is wrong and what to do. Callers who see only some jobs get the first sentence.}
+        since: {type: string, format: date-time}
+        by: {type: string, description: The server that noticed it.}
+    Applied:
+      type: object
+      description: What `apply` did with a job, or would do.
+      required: [kind, name, action, changes]
+      properties:
+        kind:
+          type: string
+          enum: [job]
+        name: {type: string}
+        action:
+          type: string
+          enum: [created, changed, unchanged, conflict, refused, failed]
+          description: '`conflict`: someone else has changed the job in the meantime. `refused`: it can''t be written, for example because
+            it comes from a directory. `failed`: the store is unavailable, so try again.'
+        changes:
+          type: array
+          items: {$ref: '#/components/schemas/FieldChange'}
+          description: The fields that differ, or those of a new job that are not the default.
+        fires:
+          type: object
+          additionalProperties:
+            type: array
+            items: {$ref: '#/components/schemas/Fire'}
+          description: The next fires of the `old` and the `new` schedule, if a dry run finds that it would change.
+        problem: {type: string, description: Why the job was not written.}
+        warnings:
+          type: array
+          items: {$ref: '#/components/schemas/FieldError'}
+          description: Likely mistakes in the job, each with the fix.
+    Backfill:
+      type: object
+      description: A job's newest backfill and its progress.
+      required: [job_name, from, to, policy, parallel, state, total, started, in_flight, asked_at, asked_by, ended_at, cancelled_at, cancelled_by]
+      properties:
+        job_name: {type: string}
+        from: {type: string, format: date-time}
+        to: {type: string, format: date-time}
+        policy:
+          type: string
+          enum: [missing, failed, all]
+        parallel: {type: integer, description: How many of its runs may be in flight at once.}
+        state:
+          type: string
+          enum: [running, cancelling, cancelled, finished]
+        total: {type: integer, description: Fires to run.}
+        started: {type: integer, description: How many of them have been started.}
+        in_flight: {type: integer, description: How many of their runs are in flight.}
+        asked_at: {type: string, format: date-time, nullable: true}
+        asked_by: {type: string}
+        ended_at: {type: string, format: date-time, nullable: true}
+        cancelled_at: {type: string, format: date-time, nullable: true}
+        cancelled_by: {type: string}
+    BackfillChoice:
+      type: object
+      description: The fires that a backfill runs, and those that it leaves out.
+      required: [fires, left_out, backfill]
+      properties:
+        fires:
+          type: array
+          items: {type: string, format: date-time}
+          description: Oldest first.
+        left_out:
+          type: object
+          properties:
+            succeeded: {type: integer}
+            failed: {type: integer, description: 'It ran without success, and the backfill only wants fires that did not run.'}
+            in_flight: {type: integer}
+            excluded: {type: integer, description: A calendar or a blackout excludes its time.}
+            undecided: {type: integer, description: The leader has not decided it yet.}
+            forgotten: {type: integer, description: 'It was decided, but its record is no longer kept, so it may have run.'}
+          description: The number of fires in the range that are left out, by reason.
+        backfill:
+          type: object
+          description: Null if there was nothing to run, or after a dry run.
+          required: [job_name, from, to, policy, parallel, state, total, started, in_flight, asked_at, asked_by, ended_at, cancelled_at,
+            cancelled_by]
+          properties:
+            job_name: {type: string}
+            from: {type: string, format: date-time}
+            to: {type: string, format: date-time}
+            policy:
+              type: string
+              enum: [missing, failed, all]
+            parallel: {type: integer, description: How many of its runs may be in flight at once.}
+            state:
+              type: string
+              enum: [running, cancelling, cancelled, finished]
+            total: {type: integer, description: Fires to run.}
+            started: {type: integer, description: How many of them have been started.}
+            in_flight: {type: integer, description: How many of their runs are in flight.}
+            asked_at: {type: string, format: date-time, nullable: true}
+            asked_by: {type: string}
+            ended_at: {type: string, format: date-time, nullable: true}
+            cancelled_at: {type: string, format: date-time, nullable: true}
+            cancelled_by: {type: string}
+          nullable: true
+    BrokenJob:
+      type: object
+      description: A job that does not work, with its newest bad run.
+      required: [job, problem, since, count, node, detail, external, last_line]
+      properties:
+        job: {type: string}
+        problem:
+          type: string
+          enum: [failed, missed, late, long, unusual]
+        since: {type: string, format: date-time}
+        count: {type: integer, description: The number of runs that failed.}
+        node: {type: string, description: 'The node that is away, if that is the reason.'}
+        detail: {type: string}
+        external: {type: boolean, description: Whether the job runs elsewhere.}
+        last_line: {type: string, description: The last line of the output of `run`.}
+        run: {$ref: '#/components/schemas/RunInShort'}
+    Buckets:
+      type: object
+      description: The number of executions with each result in each part of a period, which lasts `seconds`. The first one begins at `start`,
+        perhaps before the period.
+      required: [start, seconds, success, failed, killed, missed, skipped, late]
+      properties:
+        start: {type: string, format: date-time}
+        seconds: {type: integer}
+        success:
+          type: array
+          items: {type: integer}
+        failed:
+          type: array
+          items: {type: integer}
+        killed:
+          type: array
+          items: {type: integer}
+        missed:
+          type: array
+          items: {type: integer}
+        skipped:
+          type: array
+          items: {type: integer}
+        late:
+          type: array
+          items: {type: number, nullable: true}
+          description: The largest delay of a scheduled start, in seconds.
+    CalendarEvents:
+      type: object
+      description: The events of an iCalendar file.
+      required: [count, next]
+      properties:
+        count: {type: integer, description: How many events exclude any time.}
+        next:
+          type: array
+          items: {$ref: '#/components/schemas/ExcludedTime'}
+          description: Those that begin next.
+    Caller:
+      type: object
+      description: Who sent the request, and what the dashboard has to know about the server.
+      required: [name, write, tokens, roles, allows, groups, session, version, timezone]
+      properties:
+        name: {type: string}
+        write: {type: boolean, description: Whether they may write any job.}
+        tokens: {type: boolean, description: Whether the server demands a sign-in.}
+        roles:
+          type: array
+          items: {type: object}
+          description: The roles, as in `/v1/roles`.
+        allows:
+          type: array
+          items:
+            type: string
+            enum: [view, output, run, edit, view-all, edit-all, admin]
+          description: What the roles allow with the `job`; without one, with at least one job, with all jobs and with the cluster.
+        groups:
+          type: array
+          items: {type: string}
+          description: The groups that the identity provider names.
+        session: {type: boolean, description: 'Whether the request has the cookie of a session, so that `POST /v1/sign-out` ends it.'}
+        version: {type: string}
+        timezone: {type: string, description: 'The server''s zone, in which jobs without a `timezone` run.'}
+    Change:
+      type: object
+      description: One change of a job's definition.
+      required: [at, by, action, changes, job]
+      properties:
+        at: {type: string, format: date-time}
+        by: {type: string}
+        action:
+          type: string
+          enum: [created, changed, deleted]
+        changes:
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/Difference'}
+          description: The fields that differ from the previous definition.
+        job: {type: object, nullable: true, description: The definition after the change; null if the job was deleted.}
+    Check:
+      type: string
+      enum: ['', ok, warning, unknown, critical]
+      description: 'The result of a check (a job with `exit_codes: nagios`). For a job: the worst of its newest run.'
+    ClusterSettings:
+      type: object
+      description: Settings of the whole cluster.
+      required: [env, updated_at, updated_by]
+      properties:
+        env:
+          type: object
+          additionalProperties: {type: string}
+          description: Variables in the environment of every run.
+        updated_at: {type: string, format: date-time, nullable: true}
+        updated_by: {type: string}
+    ConcurrencyGroup:
+      type: object
+      description: A concurrency group. Its lists only have the runs of jobs that your roles show.
+      required: [name, max, description, defined, updated_at, updated_by, source, removed_from, running, waiting, running_count, waiting_count]
+      properties:
+        name: {type: string}
+        max: {type: integer, description: How many runs may be in flight at once.}
+        description: {type: string}
+        defined: {type: boolean, description: False if jobs name the group but it has no definition. It then allows one run.}
+        updated_at: {type: string, format: date-time, nullable: true}
+        updated_by: {type: string}
+        source: {type: string, description: 'The directory on the servers that defines it. Only its files can change it. Empty: none.'}
+        removed_from: {type: string, description: 'The directory on the servers from which it was removed, at `updated_at`. Empty: none.'}
+        running:
+          type: array
+          items: {$ref: '#/components/schemas/GroupUse'}
+        waiting:
+          type: array
+          items: {$ref: '#/components/schemas/GroupUse'}
+        running_count: {type: integer, description: 'How many runs hold a place, including those of jobs that your roles don''t show.'}
+        waiting_count: {type: integer, description: 'How many runs wait for a place, including those of jobs that your roles don''t show.'}
+    Day:
+      type: object
+      description: The number of executions that ended on a day (UTC).
+      required: [date, success_count, failed_count]
+      properties:
+        date: {type: string, format: date}
+        success_count: {type: integer}
+        failed_count: {type: integer}
+    DayCounts:
+      type: object
+      description: How many executions ended in the last day. Includes at most 10,000 from before this server started.
+      required: [success, failed, killed, skipped, missed]
+      properties:
+        success: {type: integer}
+        failed: {type: integer, description: Includes the killed ones.}
+        killed: {type: integer}
+        skipped: {type: integer}
+        missed: {type: integer}
+    Difference:
+      type: object
+      description: The values of a field before and after a change.
+      required: [old, new]
+      properties:
+        old: {}
+        new: {}
+    EndedSessions:
+      type: object
+      description: How many sessions were ended.
+      required: [ended]
+      properties:
+        ended: {type: integer}
+    ExcludedTime:
+      type: object
+      description: A time when a calendar excludes fires.
+      required: [start, end, summary]
+      properties:
+        start: {type: string, format: date-time}
+        end: {type: string, format: date-time}
+        summary: {type: string, description: The names of its holidays and events.}
+    ExcludedTimes:
+      type: object
+      description: The times of the coming year that a calendar excludes.
+      required: [timezone, times]
+      properties:
+        timezone: {type: string, description: 'The calendar''s, or else the server''s: then its days are those of each job''s zone.'}
+        times:
+          type: array
+          items: {$ref: '#/components/schemas/ExcludedTime'}
+    Execution:
+      description: One attempt of a run on one node.
+      allOf:
+      - {$ref: '#/components/schemas/ExecutionRecord'}
+      - type: object
+        required: [output, output_truncated]
+        properties:
+          output: {type: string, description: Bytes that are not UTF-8 are shown as U+FFFD.}
+          output_truncated: {type: boolean}
+    ExecutionRecord:
+      type: object
+      description: An execution without its output.
+      required: [id, job_name, started_at, finished_at, success, node_name, group, run_id, attempt, state, fire_time, decided_at, not_before,
+        waited_for, reason, trigger, trigger_type, trigger_description, trigger_data, triggered_by, triggered_at, exit_code, error, ended_by,
+        epoch, output_size, output_sha256, cpu_seconds, max_memory, return_data, check, last_fire_time, count, replaced, env, concurrency_group,
+        parents, delay_seconds, external_id]
+      properties:
+        id: {type: string}
+        job_name: {type: string}
+        started_at: {type: string, format: date-time, nullable: true}
+        finished_at: {type: string, format: date-time, nullable: true}
+        success: {type: boolean}
+        node_name: {type: string}
+        group: {type: integer, format: int64, description: 'Identifies the run: the time of its fire or trigger, in ns since the epoch.'}
+        run_id: {$ref: '#/components/schemas/RunId'}
+        attempt: {type: integer}
+        state: {$ref: '#/components/schemas/State'}
+        fire_time: {type: string, format: date-time, nullable: true, description: When it should have started.}
+        decided_at: {type: string, format: date-time, nullable: true}
+        not_before: {type: string, format: date-time, nullable: true, description: 'When a retry is due. For a run that has waited: when
+            its order was sent. For a run that waits for a node: until when.'}
+        waited_for: {type: string, description: 'Why the run had to wait between `decided_at` and `not_before`: a `reason`, or empty.'}
+        reason:
+          type: string
+          enum: ['', overlap, paused, excluded, no_target, outside_window, superseded, not_wanted, too_many_targets, queue_full, group_full,
+            cancelled, deleted, no_report, disabled]
+          description: Why it was skipped or missed, or what it is waiting for.
+        trigger:
+          type: string
+          enum: [schedule, manual, parent, backfill, create, file, link]
+        trigger_type: {type: string, description: The type given with the trigger; by default the same as `trigger`.}
+        trigger_description: {type: string}
+        trigger_data: {type: object, nullable: true, description: Other keys of a trigger file.}
+        triggered_by: {type: string, description: 'Who triggered it: a token''s name, a parent''s run, a link''s id, or the server that
+            read a file.'}
+        triggered_at: {type: string, format: date-time, nullable: true, description: When it was asked for.}
+        exit_code: {type: integer, nullable: true, description: 128 + signal if a signal ended it.}
+        error: {type: string}
+        ended_by: {type: string, description: 'Who killed it, or cancelled it while it waited.'}
+        epoch: {type: integer}
+        output_size: {type: integer, description: Bytes written in total. Not all of them may be kept.}
+        output_sha256: {type: string, description: Of all bytes written.}
+        cpu_seconds: {type: number, nullable: true, description: Processor time of its processes; null if unknown.}
+        max_memory: {type: integer, format: int64, nullable: true, description: 'Peak memory of its largest process, in bytes. Null if it
+            is unknown, or less than about 40 MB.'}
+        return_data: {description: The content of the run's return_data.json or return_data.yaml; null if there is none.}
+        check: {$ref: '#/components/schemas/Check'}
+        last_fire_time: {type: string, format: date-time, nullable: true, description: The last of the fires that this record stands for.}
+        count: {type: integer, description: How many fires this record stands for.}
+        replaced:
+          type: array
+          items: {type: string}
+          description: States that a later result replaced.
+        env:
+          type: object
+          additionalProperties: {type: string}
+        concurrency_group: {type: string, description: The concurrency group in which the run holds a place.}
+        parents:
+          type: array
+          items: {$ref: '#/components/schemas/ParentRun'}
+          description: The parents' runs that started it.
+        delay_seconds: {type: number, nullable: true, description: 'How long after `fire_time` the run started. Null before that, for retries
+            and for backfills.'}
+        external_id: {type: string, description: The id that the run has in the system that ran it; empty if it ran here.}
+        last_line: {type: string, description: 'The last line of the output without colours, at most 300 characters. Only in lists with
+            `last_line`.'}
+        recovered: {type: boolean, description: 'For an execution that did not succeed: whether its job has worked since.'}
+    Executor:
+      type: object
+      description: What jobs can run.
+      required: [name, description, options, package, nodes]
+      properties:
+        name: {type: string}
+        description: {type: string}
+        options:
+          type: array
+          items: {$ref: '#/components/schemas/ExecutorOption'}
+        package: {type: string, description: 'The package that it belongs to, with its version; empty if it comes with dkronpy.'}
+        nodes:
+          type: array
+          items: {type: string}
+          description: The nodes that can run it now.
+    ExecutorOption:
+      type: object
+      description: What a job can have in `executor_config`, or a channel in `notifier_config`, where the value is a text.
+      required: [name, type, description, required, default, choices]
+      properties:
+        name: {type: string}
+        type:
+          type: string
+          enum: [text, integer, number, boolean, duration, size, list, command, map, secret]
+          description: What the text means. Of `list` and `map` it is JSON, or values separated by commas; of `command` it is JSON, or words
+            as in a shell. Only notifiers have a `secret`.
+        description: {type: string}
+        required: {type: boolean}
+        default: {type: string, description: The text that means the same as none.}
+        choices:
+          type: array
+          items: {type: string}
+          description: The only possible values. Empty means any.
+    Explanation:
+      type: object
+      description: 'Why a job ran, did not run or will run at a time: as a code in `verdict`, and in words in `explanation`.'
+      required: [job, at, verdict, explanation, fire_time, next, definition, definition_since, definition_by, executions, state, before,
+        after]
+      properties:
+        job: {type: string}
+        at: {type: string, format: date-time}
+        verdict: {$ref: '#/components/schemas/Verdict'}
+        explanation: {type: string, description: The verdict and its reasons in plain English.}
+        fire_time: {type: string, format: date-time, nullable: true, description: The explained fire.}
+        next: {type: string, format: date-time, nullable: true, description: 'The fire after `at`, by the definition of that time.'}
+        definition: {type: object, nullable: true, description: The job's definition at that time.}
+        definition_since: {type: string, format: date-time, nullable: true}
+        definition_by: {type: string, nullable: true}
+        executions:
+          type: array
+          items: {$ref: '#/components/schemas/ExecutionRecord'}
+        state:
+          type: string
+          enum: [queued, dispatched, running, success, failed, timed_out, killed, lost, skipped, missed, null]
+          nullable: true
+          description: The state of the run, the worst one if its executions differ; null if there is none.
+        before:
+          type: array
+          items: {$ref: '#/components/schemas/NearbyFire'}
+          description: The fires and runs before that time, newest first.
+        after:
+          type: array
+          items: {$ref: '#/components/schemas/NearbyFire'}
+          description: The fires and runs after that time, oldest first.
+    FieldChange:
+      type: object
+      description: A field that differs.
+      required: [field, old, new]
+      properties:
+        field: {type: string, description: With dots inside nested fields.}
+        old: {description: 'Any JSON value, or null.'}
+        new: {description: 'Any JSON value, or null.'}
+    FieldError:
+      type: object
+      description: A problem in one field, and how to fix it.
+      required: [field, message]
+      properties:
+        field: {type: string, description: With dots inside nested fields; empty for the whole.}
+        message: {type: string}
+    Fire:
+      type: object
+      description: An upcoming fire in UTC and in its local time.
+      required: [time, local, dst]
+      properties:
+        time: {type: string, format: date-time}
+        local: {type: string, format: date-time, description: On the clock of the schedule's zone.}
+        dst:
+          type: string
+          enum: [after_gap, first_of_two, clock_changed, null]
+          nullable: true
+          description: 'How daylight saving affects the fire. `after_gap`: its time is skipped, so it runs right after the gap. `first_of_two`:
+            its time occurs twice, and it runs the first time. `clock_changed`: the clock has changed since the previous fire. null: not
+            at all.'
+    Fires:
+      type: object
+      description: A schedule and its next fires.
+      required: [description, fires]
+      properties:
+        description: {type: string, description: The schedule in plain English.}
+        timezone: {type: string, description: 'The time zone of the schedule, or of the first of several. Missing if the job follows others.'}
+        fires:
+          type: array
+          items: {$ref: '#/components/schemas/Fire'}
+        warnings:
+          type: array
+          items: {$ref: '#/components/schemas/FieldError'}
+          description: Likely mistakes in the schedules, with what to write instead. Only in previews.
+    Folder:
+      type: object
+      description: Jobs that have something in common.
+      required: [name, jobs, broken]
+      properties:
+        name: {type: string, description: Empty for the jobs that are in no folder.}
+        jobs: {type: integer, description: The number of its jobs.}
+        broken: {type: integer, description: 'How many of them have failed, or did not run, and have not worked since.'}
+    Graph:
+      type: object
+      description: Jobs that run after each other, sorted by name.
+      required: [jobs]
+      properties:
+        jobs:
+          type: array
+          items: {$ref: '#/components/schemas/GraphJob'}
+    GraphJob:
+      type: object
+      description: A job that has parents or dependents. `require` and `window` are null if it has no parents.
+      required: [name, status, disabled, running, parents, require, window, children]
+      properties:
+        name: {type: string}
+        status:
+          type: string
+          enum: ['', success, failed, partially_failed]
+        disabled: {type: boolean}
+        running: {type: integer, description: Executions that have not ended.}
+        parents:
+          type: array
+          items: {$ref: '#/components/schemas/GraphParent'}
+        require:
+          type: string
+          enum: [all, any, null]
+          nullable: true
+        window: {type: string, nullable: true}
+        children:
+          type: array
+          items: {type: string}
+        check:
+          allOf:
+          - {$ref: '#/components/schemas/Check'}
+          description: 'Not sent: the job itself has it.'
+    GraphParent:
+      type: object
+      description: A parent and its required outcome.
+      required: [job, 'on', exists, met]
+      properties:
+        job: {type: string}
+        'on':
+          type: string
+          enum: [success, failure, completion]
+        exists: {type: boolean, description: False if the job has been deleted.}
+        met:
+          type: array
+          items: {$ref: '#/components/schemas/ParentRun'}
+          description: Runs that wait for the other parents.
+    GroupUse:
+      type: object
+      description: A run that holds a place or waits for one.
+      required: [job, group, run_id, since]
+      properties:
+        job: {type: string}
+        group: {type: integer, format: int64}
+        run_id: {$ref: '#/components/schemas/RunId'}
+        since: {type: string, format: date-time, nullable: true, description: When it was decided.}
+    Health:
+      type: object
+      description: Whether this server has a problem that needs attention. Empty lists are left out.
+      required: [status, leader, leader_name, store]
+      properties:
+        status:
+          type: string
+          enum: [healthy, unhealthy]
+        leader: {type: boolean, description: Whether this node is the leader.}
+        leader_name: {type: string, nullable: true}
+        store:
+          type: string
+          enum: [ok, unavailable]
+        stale_since: {$ref: '#/components/schemas/StaleSince'}
+        issues:
+          type: array
+          items: {type: string}
+        warnings:
+          type: array
+          items: {type: string}
+          description: Faults that don't keep this server from working, or not yet.
+        alarms:
+          type: array
+          items: {type: string}
+          description: The names of the cluster's open alarms. They don't change the status. `/v1/overview` has their texts.
+        jobs_in_outage: {type: integer, description: 'How many jobs have failed and not worked since, if there are any.'}
+    Heatmap:
+      type: object
+      description: The number of fires per minute, beginning at `start`. Excluded fires are not counted.
+      required: [start, minutes, total, tags]
+      properties:
+        start: {type: string, format: date-time}
+        minutes: {type: integer}
+        total:
+          type: array
+          items: {type: integer}
+        tags:
+          type: object
+          additionalProperties:
+            type: array
+            items: {type: integer}
+          description: By `key=value`; `*` for jobs without tags.
+        jobs:
+          type: array
+          items: {$ref: '#/components/schemas/JobLoad'}
+          description: Up to 1000 jobs, those with most fires first.
+    HistoryColumns:
+      type: object
+      description: A job's executions as columns. Times are in ms since 1970; null means never.
+      required: [more, id, state, attempt, count, fire, decided, started, finished, start_delay]
+      properties:
+        more: {type: boolean, description: Whether there are more.}
+        id:
+          type: array
+          items: {type: string}
+        state:
+          type: array
+          items: {$ref: '#/components/schemas/State'}
+        attempt:
+          type: array
+          items: {type: integer}
+        count:
+          type: array
+          items: {type: integer}
+        fire:
+          type: array
+          items: {type: integer, format: int64, nullable: true}
+        decided:
+          type: array
+          items: {type: integer, format: int64, nullable: true}
+        started:
+          type: array
+          items: {type: integer, format: int64, nullable: true}
+        finished:
+          type: array
+          items: {type: integer, format: int64, nullable: true}
+        start_delay:
+          type: array
+          items: {type: integer, format: int64, nullable: true}
+          description: How long after it was due each run started, in ms. Null for retries and for runs that the schedule did not start.
+    Imported:
+      type: object
+      description: How many executions were stored.
+      required: [stored]
+      properties:
+        stored: {type: integer, minimum: 0}
+    InFlightCounts:
+      type: object
+      description: The number of executions that have not ended, by state.
+      required: [running, dispatched, queued]
+      properties:
+        running: {type: integer}
+        dispatched: {type: integer}
+        queued: {type: integer}
+    Index:
+      type: object
+      description: A summary of the node. All values are strings, as Dkron's clients expect.
+      required: [agent, serf, tags]
+      properties:
+        agent:
+          type: object
+          additionalProperties: {type: string}
+          description: The server's name and version, its store, and the time zone of jobs that have none.
+        serf:
+          type: object
+          additionalProperties: {type: string}
+        tags:
+          type: object
+          additionalProperties: {type: string}
+    JobCounts:
+      type: object
+      description: The number of jobs. `in_outage` counts the jobs that have failed, or did not run, and have not worked since.
+      required: [total, disabled, failing, in_outage]
+      properties:
+        total: {type: integer}
+        disabled: {type: integer}
+        failing: {type: integer}
+        in_outage: {type: integer}
+    JobLoad:
+      type: object
+      description: A job's number of fires, and the time of the first.
+      required: [name, tags, fires, first]
+      properties:
+        name: {type: string}
+        tags:
+          type: array
+          items: {type: string}
+          description: As in `tags`.
+        fires: {type: integer}
+        first: {type: string, format: date-time}
+    KeyReport:
+      type: object
+      description: The result of an operation on the keys of all nodes.
+      required: [complete, members, answered, errors, keys, primary]
+      properties:
+        complete: {type: boolean, description: Whether every node has done it.}
+        members: {type: integer, description: The nodes that are alive.}
+        answered: {type: integer}
+        errors:
+          type: object
+          additionalProperties: {type: string}
+          description: The errors, by node.
+        keys:
+          type: object
+          additionalProperties: {type: integer}
+          description: 'When listing: how many nodes have each key, in base64.'
+        primary:
+          type: object
+          additionalProperties: {type: integer}
+          description: 'When listing: how many nodes encrypt with each key.'
+    Link:
+      type: object
+      description: A signed link, which runs one job.
+      required: [job_name, id, created_at, created_by, expires_at, once, uses, used_at, fault, type, description, env]
+      properties:
+        job_name: {type: string}
+        id: {type: string}
+        created_at: {type: string, format: date-time, nullable: true}
+        created_by: {type: string}
+        expires_at: {type: string, format: date-time, nullable: true}
+        once: {type: boolean, description: It can be used only once.}
+        uses: {type: integer}
+        used_at: {type: string, format: date-time, nullable: true, description: When it was last used.}
+        fault: {type: string, nullable: true, description: Why it can't be used any more.}
+        type: {type: string}
+        description: {type: string}
+        env:
+          type: object
+          additionalProperties: {type: string}
+        path: {type: string, description: 'It contains the secret, so only the response to its creation has it.'}
+    Liveness:
+      type: object
+      description: The server is running.
+      required: [status]
+      properties:
+        status:
+          type: string
+          enum: [alive]
+    Member:
+      type: object
+      description: A node, with serf's key names and protocol numbers.
+      required: [id, Name, Addr, Port, Tags, Status, ProtocolMin, ProtocolMax, ProtocolCur, DelegateMin, DelegateMax, DelegateCur, statusText,
+        drained]
+      properties:
+        id: {type: string}
+        Name: {type: string}
+        Addr: {type: string}
+        Port: {type: integer}
+        Tags:
+          type: object
+          additionalProperties: {type: string}
+        Status: {type: integer, minimum: 0, maximum: 4}
+        ProtocolMin: {type: integer}
+        ProtocolMax: {type: integer}
+        ProtocolCur: {type: integer}
+        DelegateMin: {type: integer}
+        DelegateMax: {type: integer}
+        DelegateCur: {type: integer}
+        statusText:
+          type: string
+          enum: [none, alive, leaving, left, failed]
+        drained:
+          type: object
+          description: When and by whom it was drained; null if it is not drained.
+          required: [since, by]
+          properties:
+            since: {type: string, format: date-time}
+            by: {type: string, description: The name of a token; `api` if there are none.}
+          nullable: true
+    MemberCounts:
+      type: object
+      description: The number of nodes. `servers` and `drained` only count those that are alive.
+      required: [alive, failed, left, servers, drained]
+      properties:
+        alive: {type: integer}
+        failed: {type: integer}
+        left: {type: integer}
+        servers: {type: integer}
+        drained: {type: integer}
+    MinuteCounts:
+      type: object
+      description: The number of executions that ended in each of the last 60 minutes.
+      required: [start, success, failed, killed, skipped, missed, late]
+      properties:
+        start: {type: string, format: date-time}
+        success:
+          type: array
+          items: {type: integer}
+        failed:
+          type: array
+          items: {type: integer}
+          description: Includes the killed ones.
+        killed:
+          type: array
+          items: {type: integer}
+        skipped:
+          type: array
+          items: {type: integer}
+        missed:
+          type: array
+          items: {type: integer}
+        late:
+          type: array
+          items: {type: number, nullable: true}
+          description: The largest delay of a scheduled start, in seconds.
+    NearbyFire:
+      type: object
+      description: A fire or run near the explained time, and what became of it.
+      required: [at, verdict, state, explanation]
+      properties:
+        at: {type: string, format: date-time, description: The time by which it can be explained.}
+        verdict: {$ref: '#/components/schemas/Verdict'}
+        state:
+          type: string
+          enum: [queued, dispatched, running, success, failed, timed_out, killed, lost, skipped, missed, null]
+          nullable: true
+          description: The state of its executions, the worst one if they differ; null if there are none.
+        explanation: {type: string}
+    NewToken:
+      type: object
+      description: A new token with its text.
+      required: [name, roles, created_at, created_by, expires_at, used_at, used_from, expired, token]
+      properties:
+        name: {type: string}
+        roles:
+          type: array
+          items: {type: string}
+        created_at: {type: string, format: date-time, nullable: true}
+        created_by: {type: string}
+        expires_at: {type: string, format: date-time, nullable: true}
+        used_at: {type: string, format: date-time, nullable: true, description: 'The last use, shown within five minutes.'}
+        used_from: {type: string, description: The address from which it was last used.}
+        expired: {type: boolean}
+        token: {type: string, description: 'Its text, which is not shown again.'}
+    Node:
+      type: object
+      description: A node, and the number of its executions.
+      required: [name, address, status, server, leader, version, tags, drained, running, ordered]
+      properties:
+        name: {type: string}
+        address: {type: string, description: Its gossip address.}
+        status:
+          type: string
+          enum: [none, alive, leaving, left, failed]
+        server: {type: boolean}
+        leader: {type: boolean}
+        version: {type: string}
+        tags:
+          type: object
+          additionalProperties: {type: string}
+        drained:
+          type: object
+          description: Who drained a node, and when.
+          required: [since, by]
+          properties:
+            since: {type: string, format: date-time}
+            by: {type: string, description: The name of a token; `api` if there are none.}
+          nullable: true
+        running: {type: integer, description: Executions that run on it.}
+        ordered: {type: integer, description: Executions that were ordered and have not started.}
+    NodeWithJobs:
+      type: object
+      description: A node, and the jobs that can run on it.
+      required: [name, address, status, server, leader, version, tags, drained, running, ordered, jobs, jobs_total]
+      properties:
+        name: {type: string}
+        address: {type: string, description: Its gossip address.}
+        status:
+          type: string
+          enum: [none, alive, leaving, left, failed]
+        server: {type: boolean}
+        leader: {type: boolean}
+        version: {type: string}
+        tags:
+          type: object
+          additionalProperties: {type: string}
+        drained:
+          type: object
+          description: Who drained a node, and when.
+          required: [since, by]
+          properties:
+            since: {type: string, format: date-time}
+            by: {type: string, description: The name of a token; `api` if there are none.}
+          nullable: true
+        running: {type: integer, description: Executions that run on it.}
+        ordered: {type: integer, description: Executions that were ordered and have not started.}
+        jobs:
+          type: array
+          items: {type: string}
+        jobs_total: {type: integer}
     Notification:
       type: object
+      description: A message to one channel.
       required: [id, channel, address, made_at, state, ended_at, attempts, next_attempt_at, error, title, reminder, subjects, more]
       properties:
         id: {type: string, description: The same in each attempt to send it.}
@@ -4251,59 +5010,188 @@ components:
         error: {type: string, description: Why the last attempt failed.}
         title: {type: string}
         reminder: {type: boolean, description: Whether its problems have been reported before.}
-        subjects: {type: array, items: {$ref: "#/components/schemas/Subject"}}
+        subjects:
+          type: array
+          items: {$ref: '#/components/schemas/Subject'}
         more: {type: integer, description: How many further jobs it is about.}
-
-    Action:
-      type: string
-      enum: [created, changed, enabled, disabled, deleted, restored, ran, ended, cleared, paused, resumed, drained, undrained, used, tested, read, reported, imported, left, signed-in, signed-out, refused]
-
-    ObjectKind:
-      type: string
-      enum: [job, run, backfill, link, ping, calendar, group, channel, node, scheduling, settings, keyring, role, token, session, secret]
-
-    Secret:
+    Notifier:
       type: object
-      required: [name, description, updated_at, updated_by, jobs]
+      description: How a package sends notifications.
+      required: [name, description, options, package]
       properties:
         name: {type: string}
         description: {type: string}
-        updated_at: {type: string, format: date-time, nullable: true}
-        updated_by: {type: string}
-        jobs: {type: array, items: {type: string}, description: The jobs that use it.}
-        warnings: {type: array, items: {$ref: "#/components/schemas/FieldError"}, description: Only after a write.}
-
-    Session:
+        options:
+          type: array
+          items: {$ref: '#/components/schemas/ExecutorOption'}
+        package: {type: string, description: 'The package that it belongs to, with its version; empty if it comes with dkronpy.'}
+    ObjectKind:
+      type: string
+      enum: [job, run, backfill, link, ping, calendar, group, channel, node, scheduling, settings, keyring, role, token, session, secret]
+    Outage:
       type: object
-      required: [id, name, roles, created_at, expires_at, used_at, from]
+      description: A job that does not work.
+      required: [job, problem, since, count, node, detail]
       properties:
-        id: {type: string}
-        name: {type: string, description: "The person, as changes name them."}
-        roles: {type: array, items: {type: string}}
-        created_at: {type: string, format: date-time}
-        expires_at: {type: string, format: date-time}
-        used_at: {type: string, format: date-time, description: "When it was last used, within five minutes."}
-        from: {type: string, description: The address from which it was last used.}
-
-    Act:
+        job: {type: string}
+        problem:
+          type: string
+          enum: [failed, missed, late, long, unusual]
+        since: {type: string, format: date-time}
+        count: {type: integer, description: The number of runs that failed.}
+        node: {type: string, description: 'The node that is away, if that is the reason.'}
+        detail: {type: string}
+    Overview:
       type: object
-      required: [id, at, by, action, kind, name, run_id, execution, detail, from, allowed, count]
+      description: The cluster's health, running executions, the last day's problems, and upcoming fires.
+      required: [complete, node, version, leader, epoch, backend, store, history, issues, warnings, alarms, lag, pause, members, jobs, in_flight,
+        outages, runs, problems, day, minutes, upcoming]
       properties:
-        id: {type: string}
-        at: {type: string, format: date-time}
-        by: {type: string, description: "A token's name, `api` without tokens, a node or one of its directories, or the link that was used. Empty if it is not known."}
-        action: {$ref: "#/components/schemas/Action"}
-        kind: {$ref: "#/components/schemas/ObjectKind"}
-        name: {type: string, description: "Runs, links, pings and backfills have the name of their job; the scheduling, the settings and the keyring have none."}
-        run_id: {type: string, description: The run that was started or ended; otherwise empty.}
-        execution: {type: string, description: The execution that was ended; otherwise empty.}
-        detail: {type: string, description: "A few words: the fields that changed, the reason of a pause, the description of a trigger, the request that was refused."}
-        from: {type: string, description: The address that the request came from. Empty if a node acted by itself.}
-        allowed: {type: boolean, description: False if the request was refused.}
-        count: {type: integer, description: How often this was done in a row. Refusals and acts that change nothing in the store are counted for up to ten minutes.}
-
+        complete: {type: boolean, description: 'False only in events, while the server is still reading the last day and computing the next
+            fires.'}
+        node: {type: string, description: The server that sends the response.}
+        version: {type: string}
+        leader: {type: string, nullable: true}
+        epoch: {type: integer}
+        backend: {type: string}
+        store:
+          type: string
+          enum: [ok, unavailable]
+        history:
+          type: string
+          enum: [ok, unavailable]
+          description: Whether this server can reach the history. If it can't, jobs still run, and their results are stored later.
+        issues:
+          type: array
+          items: {type: string}
+          description: What is wrong with this server.
+        warnings:
+          type: array
+          items: {type: string}
+          description: Faults that don't keep this server from working, or not yet.
+        alarms:
+          type: array
+          items: {$ref: '#/components/schemas/Alarm'}
+          description: The faults that the cluster has now, the oldest first.
+        lag: {type: number, description: How many seconds the oldest fire has been due without being decided.}
+        pause: {$ref: '#/components/schemas/Pause'}
+        members: {$ref: '#/components/schemas/MemberCounts'}
+        jobs: {$ref: '#/components/schemas/JobCounts'}
+        in_flight: {$ref: '#/components/schemas/InFlightCounts'}
+        outages:
+          type: array
+          items: {$ref: '#/components/schemas/Outage'}
+          description: Up to 20 jobs that don't work, the latest outage first.
+        runs:
+          type: array
+          items: {$ref: '#/components/schemas/RunInShort'}
+          description: The newest that have not ended.
+        problems:
+          type: array
+          items: {$ref: '#/components/schemas/RunInShort'}
+          description: The newest failed or missed execution of each job in the last day.
+        day: {$ref: '#/components/schemas/DayCounts'}
+        minutes: {$ref: '#/components/schemas/MinuteCounts'}
+        upcoming:
+          type: array
+          items: {$ref: '#/components/schemas/UpcomingFire'}
+          description: Each job's next fire.
+    ParentRun:
+      type: object
+      description: A parent's run, including all nodes and attempts.
+      required: [job, group, run_id, finished_at]
+      properties:
+        job: {type: string}
+        group: {type: integer, format: int64}
+        run_id: {$ref: '#/components/schemas/RunId'}
+        finished_at: {type: string, format: date-time, nullable: true}
+    Pause:
+      type: object
+      description: Whether all scheduling is paused, and if so, since when, why and by whom.
+      required: [paused]
+      properties:
+        paused: {type: boolean}
+        since: {type: string, format: date-time}
+        reason: {type: string}
+        by: {type: string}
+    Peer:
+      type: object
+      description: A server that takes part in the election.
+      required: [node, address, state]
+      properties:
+        node: {type: string}
+        address: {type: string, description: Its RPC address.}
+        state:
+          type: string
+          enum: [leader, follower, unreachable]
+          description: '`leader`: won the election. `unreachable`: can''t be reached by the server that sends the response.'
+    Period:
+      type: object
+      description: What happened in a period.
+      required: [complete, since, until, total, buckets, broken_count, broken, recovered]
+      properties:
+        complete: {type: boolean, description: 'Whether all executions were examined. If not, some of the older failures and start delays
+            are missing.'}
+        since: {type: string, format: date-time}
+        until: {type: string, format: date-time}
+        total: {$ref: '#/components/schemas/Totals'}
+        buckets: {$ref: '#/components/schemas/Buckets'}
+        broken_count: {type: integer, description: How many jobs broke before the end of the period and still don't work.}
+        broken:
+          type: array
+          items: {$ref: '#/components/schemas/BrokenJob'}
+          description: Up to 50 of these jobs, the gravest and latest problems first. `run` is the newest run with the problem. It is left
+            out if the history no longer has it.
+        recovered:
+          type: array
+          items: {$ref: '#/components/schemas/RecoveredJob'}
+          description: Up to 50 jobs that failed in the period and are not broken now, the latest failures first.
+    PingUrl:
+      type: object
+      description: Where hosts report the runs of a job.
+      required: [job_name, path, url]
+      properties:
+        job_name: {type: string}
+        path: {type: string, description: The path on every server.}
+        url: {type: string, description: The whole URL; empty if the server has no `public-url`.}
+    Problem:
+      type: object
+      description: An error, as in RFC 9457.
+      required: [title, status, detail, errors, type]
+      properties:
+        title: {type: string}
+        status: {type: integer}
+        detail: {type: string}
+        errors:
+          type: array
+          items: {$ref: '#/components/schemas/FieldError'}
+        type: {type: string}
+    Readiness:
+      type: object
+      description: Whether this server takes requests.
+      required: [status, store]
+      properties:
+        status:
+          type: string
+          enum: [ready, stopping]
+        store:
+          type: string
+          enum: [ok, unavailable]
+        stale_since: {$ref: '#/components/schemas/StaleSince'}
+    Recipient:
+      type: object
+      description: A channel that is told about a job, or its owner.
+      required: [channel, type, target, fault]
+      properties:
+        channel: {type: string, description: 'The name of a channel, or `owner`.'}
+        type:
+          type: string
+          enum: [mail, webhook, apprise, notifier]
+        target: {type: string}
+        fault: {type: string, description: Why the channel can't be used; else empty.}
     Recipients:
       type: object
+      description: Who is told about a job.
       required: [description, chosen_by, recipients, reports]
       properties:
         description: {type: string, description: 'In words, such as `ops and the owner, when it fails and when it works again`.'}
@@ -4313,428 +5201,62 @@ components:
           description: 'What chose the channels: the job''s `notify.to`, a rule of a channel, or `default`.'
         recipients:
           type: array
-          items:
-            type: object
-            required: [channel, type, target, fault]
-            properties:
-              channel: {type: string, description: 'The name of a channel, or `owner`.'}
-              type: {type: string, enum: [mail, webhook, apprise]}
-              target: {type: string}
-              fault: {type: string, description: 'Why the channel can''t be used; else empty.'}
+          items: {$ref: '#/components/schemas/Recipient'}
         reports:
           type: array
-          items: {type: string, enum: [mail, webhook, cronitor]}
+          items:
+            type: string
+            enum: [mail, webhook, cronitor]
           description: What the servers' settings send after every run.
-
-    Subject:
+    Recorded:
       type: object
-      required: [name, problem, since, ended_at, count, group, run_id, last_group, last_run_id, node, detail]
-      properties:
-        name: {type: string, description: 'A job, or an alarm if the problem is `fault`.'}
-        problem: {type: string, enum: [failed, missed, late, long, unusual, fault]}
-        since: {type: string, format: date-time}
-        ended_at: {type: string, format: date-time, nullable: true}
-        count: {type: integer, description: The number of runs that failed.}
-        group: {type: integer, format: int64, description: The run that failed first.}
-        run_id: {type: string, description: "The same as text; empty for an alarm."}
-        last_group: {type: integer, format: int64, description: The run that failed last.}
-        last_run_id: {type: string, description: "The same as text; empty for an alarm."}
-        node: {type: string, description: 'The node that is away, if that is the reason.'}
-        detail: {type: string}
-
-    Token:
-      type: object
-      required: [name, roles, created_at, created_by, expires_at, used_at, used_from, expired]
-      properties:
-        name: {type: string}
-        roles: {type: array, items: {type: string}}
-        created_at: {type: string, format: date-time, nullable: true}
-        created_by: {type: string}
-        expires_at: {type: string, format: date-time, nullable: true}
-        used_at: {type: string, format: date-time, nullable: true, description: "The last use, shown within five minutes."}
-        used_from: {type: string, description: The address from which it was last used.}
-        expired: {type: boolean}
-
-    NewToken:
-      allOf:
-        - $ref: "#/components/schemas/Token"
-        - type: object
-          required: [token]
-          properties:
-            token: {type: string, description: "Its text, which is not shown again."}
-
-    ChangedChannel:
-      allOf:
-        - $ref: "#/components/schemas/Channel"
-        - type: object
-          required: [changed_secrets]
-          properties:
-            changed_secrets: {type: array, items: {type: string}, description: The secrets that differ from the stored ones.}
-
-    Calendar:
-      type: object
-      required: [name, description, timezone, all_jobs, days, holidays, holiday_days, icalendar, blackouts]
-      properties:
-        name: {type: string}
-        description: {type: string}
-        timezone: {type: string}
-        all_jobs: {type: boolean}
-        days: {type: array, items: {type: string}}
-        holidays: {type: array, items: {type: string}}
-        holiday_days: {type: array, description: "The days of `holidays`, worked out when it was written.", items: {type: string}}
-        icalendar: {type: string}
-        blackouts: {type: array, items: {$ref: "#/components/schemas/Blackout"}}
-
-    CalendarDefinition:
-      type: object
-      properties:
-        description: {type: string, nullable: true, maxLength: 1000}
-        timezone: {type: string, nullable: true, maxLength: 1000, description: "The zone of its days. Empty: the job's zone."}
-        all_jobs: {type: boolean, nullable: true, default: false}
-        days:
-          type: array
-          nullable: true
-          maxItems: 1000
-          description: "`2026-12-24`, `2026-12-24..2027-01-02`, or `12-25` of every year."
-          items: {type: string, maxLength: 64}
-        holidays: {type: array, nullable: true, maxItems: 20, description: "As `DE` or `DE-BY`.", items: {type: string, maxLength: 64}}
-        icalendar:
-          type: string
-          nullable: true
-          maxLength: 10000000
-          description: "The text of an iCalendar file. If it takes more than 95 kB, only the times and titles of its events are stored."
-        blackouts: {type: array, nullable: true, maxItems: 20, items: {$ref: "#/components/schemas/Blackout"}}
-
-    ExcludedTimes:
-      type: object
-      required: [timezone, times]
-      properties:
-        timezone: {type: string, description: "The calendar's, or else the server's: then its days are those of each job's zone."}
-        times: {type: array, items: {$ref: "#/components/schemas/ExcludedTime"}}
-
-    ExcludedTime:
-      type: object
-      required: [start, end, summary]
-      properties:
-        start: {type: string, format: date-time}
-        end: {type: string, format: date-time}
-        summary: {type: string, description: The names of its holidays and events.}
-
-    ChangedCalendar:
-      allOf:
-        - $ref: "#/components/schemas/Calendar"
-        - type: object
-          properties:
-            events:
-              type: object
-              description: What its iCalendar file excludes, if it has one.
-              required: [count, next]
-              properties:
-                count: {type: integer, description: "How many events exclude any time."}
-                next:
-                  type: array
-                  description: Those that begin next.
-                  items: {$ref: "#/components/schemas/ExcludedTime"}
-            warnings:
-              type: array
-              description: Why the calendar may exclude less than you expect.
-              items: {$ref: "#/components/schemas/FieldError"}
-
-    Backfill: &backfill
-      type: object
-      required: [job_name, from, to, policy, parallel, state, total, started, in_flight, asked_at, asked_by, ended_at, cancelled_at, cancelled_by]
+      description: The execution as which a reported run is stored.
+      required: [job_name, execution]
       properties:
         job_name: {type: string}
-        from: {type: string, format: date-time}
-        to: {type: string, format: date-time}
-        policy: {type: string, enum: [missing, failed, all]}
-        parallel: {type: integer, description: "How many of its runs may be in flight at once."}
-        state: {type: string, enum: [running, cancelling, cancelled, finished]}
-        total: {type: integer, description: "Fires to run."}
-        started: {type: integer}
-        in_flight: {type: integer}
-        asked_at: {type: string, format: date-time, nullable: true}
-        asked_by: {type: string}
-        ended_at: {type: string, format: date-time, nullable: true}
-        cancelled_at: {type: string, format: date-time, nullable: true}
-        cancelled_by: {type: string}
-
-    BackfillChoice:
+        execution: {type: string}
+    RecoveredJob:
       type: object
-      required: [fires, left_out, backfill]
-      properties:
-        fires: {type: array, description: "Oldest first.", items: {type: string, format: date-time}}
-        left_out:
-          type: object
-          description: The number of fires in the range that are left out, by reason.
-          properties:
-            succeeded: {type: integer}
-            failed: {type: integer}
-            in_flight: {type: integer}
-            excluded: {type: integer, description: "By a calendar or a blackout."}
-            undecided: {type: integer, description: "The leader has not decided them yet."}
-            forgotten: {type: integer, description: "Their records are no longer kept, so they may have run."}
-        backfill:
-          <<: *backfill  # generators ignore that a reference can be null
-          nullable: true
-
-    GraphJob:
-      type: object
-      required: [name, status, disabled, running, parents, require, window, children]
-      properties:
-        name: {type: string}
-        status: {type: string, enum: ["", success, failed, partially_failed]}
-        check: {$ref: "#/components/schemas/Check"}
-        disabled: {type: boolean}
-        running: {type: integer, description: "Executions that have not ended."}
-        parents:
-          type: array
-          items:
-            type: object
-            required: [job, "on", exists, met]
-            properties:
-              job: {type: string}
-              "on": {type: string, enum: [success, failure, completion]}
-              exists: {type: boolean}
-              met: {type: array, description: "Runs that wait for the other parents.", items: {$ref: "#/components/schemas/ParentRun"}}
-        require: {type: string, nullable: true, enum: [all, any, null]}
-        window: {type: string, nullable: true}
-        children: {type: array, items: {type: string}}
-
-    ParentRun:
-      type: object
-      description: A parent's run, including all nodes and attempts.
-      required: [job, group, run_id, finished_at]
+      description: A job that failed or did not run in the period, and is not in an outage now.
+      required: [job, recovered, external, run, last_line]
       properties:
         job: {type: string}
-        group: {type: integer, format: int64}
-        run_id: {$ref: "#/components/schemas/RunId"}
-        finished_at: {type: string, format: date-time, nullable: true}
-
-    ClusterSettings:
-      type: object
-      required: [env, updated_at, updated_by]
-      properties:
-        env: {type: object, additionalProperties: {type: string}, description: "Variables in the environment of every run."}
-        updated_at: {type: string, format: date-time, nullable: true}
-        updated_by: {type: string}
-
+        recovered: {type: string, format: date-time, nullable: true, description: When it worked again; null if it has not succeeded since.}
+        external: {type: boolean, description: Whether the job runs elsewhere.}
+        run: {$ref: '#/components/schemas/RunInShort'}
+        last_line: {type: string, description: The last line of that run's output.}
     Retention:
       type: object
-      description: "`null` means no limit."
+      description: How much the history keeps of each job. `null` means no limit.
       required: [count, age, size, failed_count, failed_age, output, max_runs, max_output]
       properties:
-        count: {type: integer, nullable: true, description: "Runs, and as many skipped or missed fires."}
-        age: {type: number, nullable: true, description: "In seconds, from the end of a run."}
-        size: {type: integer, nullable: true, description: "Bytes of output of all runs together."}
-        failed_count: {type: integer, nullable: true, description: "Failed runs; `null` if `count` applies to them."}
-        failed_age: {type: number, nullable: true, description: "In seconds, for failed runs; `null` if `age` applies to them."}
-        output: {type: integer, nullable: true, description: "Bytes of each run's output, from its end."}
-        max_runs:
-          type: integer
-          nullable: true
-          description: The most runs of a job that the history inside a store keeps, whatever the other limits are.
-        max_output:
-          type: integer
-          nullable: true
-          description: The most bytes of an output that the history inside a store keeps, whatever the other limits are.
-
-    Source:
+        count: {type: integer, nullable: true, description: 'Runs, and as many skipped or missed fires.'}
+        age: {type: number, nullable: true, description: 'In seconds, from the end of a run.'}
+        size: {type: integer, nullable: true, description: Bytes of output of all runs together.}
+        failed_count: {type: integer, nullable: true, description: Failed runs; `null` if `count` applies to them.}
+        failed_age: {type: number, nullable: true, description: 'In seconds, for failed runs; `null` if `age` applies to them.'}
+        output: {type: integer, nullable: true, description: 'Bytes of each run''s output, from its end.'}
+        max_runs: {type: integer, nullable: true, description: 'The most runs of a job that the history inside a store keeps, whatever the
+            other limits are.'}
+        max_output: {type: integer, nullable: true, description: 'The most bytes of an output that the history inside a store keeps, whatever
+            the other limits are.'}
+    Run:
       type: object
-      required: [directory, state, looked_at, digest, files, jobs, problems, warnings]
+      description: 'Names a run: by its group, and by the same number as text, which no JSON parser rounds.'
+      required: [group, run_id]
       properties:
-        directory: {type: string}
-        state:
-          type: string
-          enum: [pending, applied, refused, outdated]
-          description: |
-            `applied`: the cluster's jobs match it, except for `problems`. `refused`: it is invalid, so the earlier jobs stay.
-            `outdated`: another server has a newer version. `pending`: it can't be written to the store yet.
-        looked_at: {type: string, format: date-time, nullable: true}
-        digest: {type: string, description: Identifies the content of all files.}
-        files: {type: array, items: {type: string}}
-        jobs: {type: array, description: The jobs that it defines., items: {type: string}}
-        problems: {type: array, items: {type: string}}
-        warnings: {type: array, items: {type: string}}
-
-    ConcurrencyGroup:
-      type: object
-      required: [name, max, description, defined, updated_at, updated_by, source, removed_from, running, waiting, running_count, waiting_count]
-      properties:
-        name: {type: string}
-        max: {type: integer, description: "How many runs may be in flight at once."}
-        description: {type: string}
-        defined: {type: boolean, description: "False if jobs name the group but it has no definition. It then allows one run."}
-        updated_at: {type: string, format: date-time, nullable: true}
-        updated_by: {type: string}
-        source: {type: string, description: "The directory on the servers that defines it. Only its files can change it. Empty: none."}
-        removed_from: {type: string, description: "The directory on the servers from which it was removed, at `updated_at`. Empty: none."}
-        running: {type: array, items: {$ref: "#/components/schemas/GroupUse"}}
-        waiting: {type: array, items: {$ref: "#/components/schemas/GroupUse"}}
-        running_count: {type: integer, description: "How many runs hold a place, including those of jobs that your roles don't show."}
-        waiting_count: {type: integer, description: "How many runs wait for a place, including those of jobs that your roles don't show."}
-
-    GroupUse:
-      type: object
-      description: A run that holds a place or waits for one.
-      required: [job, group, run_id, since]
-      properties:
-        job: {type: string}
         group: {type: integer, format: int64}
-        run_id: {$ref: "#/components/schemas/RunId"}
-        since: {type: string, format: date-time, nullable: true, description: "When it was decided."}
-
-    Trigger:
-      type: object
-      description: A trigger whose run has not started.
-      required: [job_name, group, run_id, at, trigger, trigger_type, trigger_description, trigger_data, triggered_by, triggered_at, env]
-      properties:
-        job_name: {type: string}
-        group: {type: integer, format: int64, description: "The group of its run."}
-        run_id: {$ref: "#/components/schemas/RunId"}
-        at: {type: string, format: date-time, nullable: true, description: "When to run."}
-        trigger: {type: string, enum: [schedule, manual, parent, backfill, create, file, link]}
-        trigger_type: {type: string}
-        trigger_description: {type: string}
-        trigger_data: {type: object, nullable: true}
-        triggered_by: {type: string}
-        triggered_at: {type: string, format: date-time, nullable: true, description: "When it was asked for."}
-        env: {type: object, additionalProperties: {type: string}}
-
-    Link:
-      type: object
-      description: A signed link, which runs one job.
-      required: [job_name, id, created_at, created_by, expires_at, once, uses, used_at, fault, type, description, env]
-      properties:
-        job_name: {type: string}
-        id: {type: string}
-        created_at: {type: string, format: date-time, nullable: true}
-        created_by: {type: string}
-        expires_at: {type: string, format: date-time, nullable: true}
-        once: {type: boolean, description: "It can be used only once."}
-        uses: {type: integer}
-        used_at: {type: string, format: date-time, nullable: true, description: "When it was last used."}
-        fault: {type: string, nullable: true, description: "Why it can't be used any more."}
-        type: {type: string}
-        description: {type: string}
-        env: {type: object, additionalProperties: {type: string}}
-
-    State:
-      type: string
-      enum: [queued, dispatched, running, success, failed, timed_out, killed, lost, skipped, missed]
-
-    Check:
-      type: string
-      enum: ["", ok, warning, critical, unknown]
-      description: "The result of a check (a job with `exit_codes: nagios`). For a job: the worst of its newest run."
-
-    ExecutionRecord:
-      type: object
-      required: [id, job_name, started_at, finished_at, success, node_name, group, run_id, attempt, state, fire_time, delay_seconds,
-                 decided_at, not_before, waited_for, reason, trigger, trigger_type, trigger_description, trigger_data, triggered_by, triggered_at, exit_code, error,
-                 ended_by, epoch, output_size, output_sha256, cpu_seconds, max_memory, return_data, check, last_fire_time, count, replaced,
-                 env, concurrency_group, parents, external_id]
-      properties: &executionFields
-        id: {type: string}
-        job_name: {type: string}
-        started_at: {type: string, format: date-time, nullable: true}
-        finished_at: {type: string, format: date-time, nullable: true}
-        success: {type: boolean}
-        node_name: {type: string}
-        group: {type: integer, format: int64, description: "Identifies the run: the time of its fire or trigger, in ns since the epoch."}
-        run_id: {$ref: "#/components/schemas/RunId"}
-        attempt: {type: integer}
-        state: {$ref: "#/components/schemas/State"}
-        fire_time: {type: string, format: date-time, nullable: true, description: "When it should have started."}
-        delay_seconds: {type: number, nullable: true, description: "How long after `fire_time` the run started. Null before that, for retries and for backfills."}
-        decided_at: {type: string, format: date-time, nullable: true}
-        not_before: {type: string, format: date-time, nullable: true, description: "When a retry is due. For a run that has waited: when its order was sent. For a run that waits for a node: until when."}
-        waited_for: {type: string, description: "Why the run had to wait between `decided_at` and `not_before`: a `reason`, or empty."}
-        concurrency_group: {type: string, description: "The concurrency group in which the run holds a place."}
-        parents: {type: array, description: "The parents' runs that started it.", items: {$ref: "#/components/schemas/ParentRun"}}
-        reason:
-          type: string
-          description: Why it was skipped or missed, or what it is waiting for.
-          enum: ["", overlap, paused, excluded, no_target, outside_window, superseded, not_wanted, too_many_targets, queue_full, group_full, no_report,
-                 cancelled, deleted, disabled]
-        trigger: {type: string, enum: [schedule, manual, parent, backfill, create, file, link]}
-        trigger_type: {type: string, description: "The type given with the trigger; by default the same as `trigger`."}
-        trigger_description: {type: string}
-        trigger_data: {type: object, nullable: true, description: "Other keys of a trigger file."}
-        triggered_by: {type: string, description: "Who triggered it: a token's name, a parent's run, a link's id, or the server that read a file."}
-        triggered_at: {type: string, format: date-time, nullable: true, description: "When it was asked for."}
-        exit_code: {type: integer, nullable: true, description: "128 + signal if a signal ended it."}
-        error: {type: string}
-        ended_by: {type: string, description: "Who killed it, or cancelled it while it waited."}
-        epoch: {type: integer}
-        output_size: {type: integer, description: "Bytes written in total. Not all of them may be kept."}
-        output_sha256: {type: string, description: "Of all bytes written."}
-        cpu_seconds: {type: number, nullable: true, description: "Processor time of its processes; null if unknown."}
-        max_memory:
-          type: integer
-          format: int64
-          nullable: true
-          description: Peak memory of its largest process, in bytes. Null if it is unknown, or less than about 40 MB.
-        last_line: {type: string, description: "The last line of the output without colours, at most 300 characters. Only in lists with `last_line`."}
-        recovered: {type: boolean, description: "For an execution that did not succeed: whether its job has worked since."}
-        check: {$ref: "#/components/schemas/Check"}
-        return_data: {description: "The content of the run's return_data.json or return_data.yaml; null if there is none."}
-        last_fire_time: {type: string, format: date-time, nullable: true, description: "The last of the fires that this record stands for."}
-        count: {type: integer, description: "How many fires this record stands for."}
-        replaced: {type: array, items: {type: string}, description: "States that a later result replaced."}
-        env: {type: object, additionalProperties: {type: string}}
-        external_id: {type: string, description: "The id that the run has in the system that ran it; empty if it ran here."}
-
-    Execution:
-      allOf:
-        - {$ref: "#/components/schemas/ExecutionRecord"}
-        - type: object
-          required: [output, output_truncated]
-          properties:
-            output: {type: string, description: "Bytes that are not UTF-8 are shown as U+FFFD."}
-            output_truncated: {type: boolean}
-
-    FinishedExecution:
-      type: object
-      description: |
-        An execution from another system, with the fields that Dkron and dkronpy show. Other fields are ignored.
-      properties:
-        group: {type: integer, format: int64, minimum: 1, description: "When the run was due, in ns since 1970. Required without `run_id`."}
-        run_id: {$ref: "#/components/schemas/RunId"}
-        attempt: {type: integer, minimum: 1, default: 1}
-        node_name: {type: string, maxLength: 1000}
-        state:
-          type: string
-          nullable: true
-          description: "Default: `success` or `failed`, depending on the field `success`, or `lost` if the execution has not finished."
-          enum: [success, failed, timed_out, killed, lost, null]
-        success: {type: boolean, default: false}
-        started_at: {type: string, format: date-time, nullable: true}
-        finished_at: {type: string, format: date-time, nullable: true}
-        exit_code: {type: integer, nullable: true}
-        error: {type: string}
-        fire_time: {type: string, format: date-time, nullable: true, description: "When it was due. Default: the time of the `group`."}
-        external_id: {type: string, maxLength: 1000, description: The id that the run has in the other system.}
-        trigger: {type: string, enum: [schedule, manual, parent, backfill, create, file, link], default: schedule}
-        trigger_type: {type: string, maxLength: 1000}
-        trigger_description: {type: string, maxLength: 1000}
-        trigger_data: {type: object, nullable: true, description: "At most 100,000 bytes of JSON."}
-        env: {type: object, additionalProperties: {type: string}}
-        return_data: {description: "Any JSON, at most 100,000 bytes."}
-        output: {type: string, description: "At most 1 MiB. Send more in parts: repeat the execution with the next `output_offset`."}
-        output_base64: {type: string, description: "In place of `output`, if that is not UTF-8."}
-        output_offset: {type: integer, format: int64, minimum: 0, default: 0, description: Where this part of the output begins.}
-        output_size: {type: integer, format: int64, minimum: 0, nullable: true, description: "The size of all parts, in bytes."}
-        output_sha256: {type: string, description: The digest of all parts.}
-
+        run_id: {$ref: '#/components/schemas/RunId'}
+    RunId: {type: string, pattern: '^[0-9]{1,19}$', description: Identifies a run of a job. It is the run's `group` as text.}
     RunInShort:
       type: object
-      required: [id, job_name, state, reason, trigger, node_name, attempt, fire_time, decided_at, started_at, finished_at, exit_code,
-                 error, check, count]
+      description: A summary of an execution.
+      required: [id, job_name, state, reason, trigger, node_name, attempt, fire_time, decided_at, started_at, finished_at, exit_code, error,
+        check, count]
       properties:
         id: {type: string}
         job_name: {type: string}
-        state: {$ref: "#/components/schemas/State"}
+        state: {$ref: '#/components/schemas/State'}
         reason: {type: string}
         trigger: {type: string}
         node_name: {type: string}
@@ -4745,395 +5267,203 @@ components:
         finished_at: {type: string, format: date-time, nullable: true}
         exit_code: {type: integer, nullable: true}
         error: {type: string, description: At most its first 500 characters.}
-        check: {$ref: "#/components/schemas/Check"}
+        check: {$ref: '#/components/schemas/Check'}
         count: {type: integer}
-        usual_seconds: {type: number, nullable: true, description: "As in the job. Only in `runs`."}
-
-    Folder:
+        usual_seconds: {type: number, nullable: true, description: How long a successful run of the job usually takes. Only in `runs`.}
+    RunResult:
       type: object
-      required: [name, jobs, broken]
+      description: A run and its executions.
+      required: [job_name, group, run_id, state, success, executions]
       properties:
-        name: {type: string}
-        jobs: {type: integer, description: The number of its jobs.}
-        broken: {type: integer, description: "How many of them have failed, or did not run, and have not worked since."}
-
-    Tick:
-      type: object
-      required: [id, state, at, seconds]
-      properties:
-        id: {type: string}
-        state: {$ref: "#/components/schemas/State"}
-        at: {type: string, format: date-time, nullable: true, description: "When it started, or should have."}
-        seconds: {type: number, nullable: true, description: "How long it ran; null if it did not run, or still does."}
-
-    HistoryColumns:
-      type: object
-      description: Times are in ms since 1970; null means never.
-      required: [more, id, state, attempt, count, fire, decided, started, finished, start_delay]
-      properties:
-        more: {type: boolean, description: Whether there are more.}
-        id: {type: array, items: {type: string}}
-        state: {type: array, items: {$ref: "#/components/schemas/State"}}
-        attempt: {type: array, items: {type: integer}}
-        count: {type: array, items: {type: integer}}
-        fire: {type: array, items: {type: integer, format: int64, nullable: true}}
-        decided: {type: array, items: {type: integer, format: int64, nullable: true}}
-        started: {type: array, items: {type: integer, format: int64, nullable: true}}
-        finished: {type: array, items: {type: integer, format: int64, nullable: true}}
-        start_delay:
-          type: array
-          description: How long after it was due each run started, in ms. Null for retries and for runs that the schedule did not start.
-          items: {type: integer, format: int64, nullable: true}
-
-    Node:
-      type: object
-      required: [name, address, status, server, leader, version, tags, drained, running, ordered]
-      properties:
-        name: {type: string}
-        address: {type: string, description: Its gossip address.}
-        status: {type: string, enum: [none, alive, leaving, left, failed]}
-        server: {type: boolean}
-        leader: {type: boolean}
-        version: {type: string}
-        tags: {type: object, additionalProperties: {type: string}}
-        drained:
-          type: object
-          nullable: true
-          required: [since, by]
-          properties:
-            since: {type: string, format: date-time, nullable: true}
-            by: {type: string}
-        running: {type: integer, description: Executions that run on it.}
-        ordered: {type: integer, description: Executions that were ordered and have not started.}
-
-    Executor:
-      type: object
-      required: [name, description, package, options, nodes]
-      properties:
-        name: {type: string}
-        description: {type: string}
-        package: {type: string, description: "The package that it belongs to, with its version; empty if it comes with dkronpy."}
-        options:
-          type: array
-          items: {$ref: "#/components/schemas/ExecutorOption"}
-        nodes: {type: array, items: {type: string}, description: The nodes that can run it now.}
-
-    Notifier:
-      type: object
-      required: [name, description, package, options]
-      properties:
-        name: {type: string}
-        description: {type: string}
-        package: {type: string, description: "The package that it belongs to, with its version."}
-        options:
-          type: array
-          items: {$ref: "#/components/schemas/ExecutorOption"}
-
-    ExecutorOption:
-      type: object
-      description: What a job can have in `executor_config`, or a channel in `notifier_config`, where the value is a text.
-      required: [name, type, description, required, default, choices]
-      properties:
-        name: {type: string}
-        type:
-          type: string
-          enum: [text, integer, number, boolean, duration, size, list, command, map, secret]
-          description: What the text means. Of `list` and `map` it is JSON, or values separated by commas; of `command` it is JSON, or words as in a shell. Only notifiers have a `secret`.
-        description: {type: string}
-        required: {type: boolean}
-        default: {type: string, description: The text that means the same as none.}
-        choices: {type: array, items: {type: string}, description: The only possible values. Empty means any.}
-
-    Overview:
-      type: object
-      required: [complete, node, version, leader, epoch, backend, store, history, issues, warnings, alarms, lag, pause, members, jobs,
-                 in_flight, outages, runs, problems, day, minutes, upcoming]
-      properties:
-        complete:
-          type: boolean
-          description: |
-            False only in events, while the server is still reading the last day and computing the next fires.
-        node: {type: string, description: The server that sends the response.}
-        version: {type: string}
-        leader: {type: string, nullable: true}
-        epoch: {type: integer}
-        backend: {type: string}
-        store: {type: string, enum: [ok, unavailable]}
-        history:
-          type: string
-          enum: [ok, unavailable]
-          description: Whether this server can reach the history. If it can't, jobs still run, and their results are stored later.
-        issues: {type: array, description: What is wrong with this server., items: {type: string}}
-        warnings: {type: array, items: {type: string}, description: "Faults that don't keep this server from working, or not yet."}
-        alarms:
-          type: array
-          description: The faults that the cluster has now, the oldest first.
-          items:
-            type: object
-            required: [name, text, since, by]
-            properties:
-              name: {type: string}
-              text: {type: string, description: "What is wrong and what to do. Callers who see only some jobs get the first sentence."}
-              since: {type: string, format: date-time}
-              by: {type: string, description: The server that noticed it.}
-        lag: {type: number, description: How many seconds the oldest fire has been due without being decided.}
-        pause: {type: object, required: [paused], properties: {paused: {type: boolean}}}
-        members:
-          type: object
-          required: [alive, failed, left, servers, drained]
-          properties: {alive: {type: integer}, failed: {type: integer}, left: {type: integer}, servers: {type: integer}, drained: {type: integer}}
-        jobs:
-          type: object
-          description: "`in_outage` counts the jobs that have failed, or did not run, and have not worked since."
-          required: [total, disabled, failing, in_outage]
-          properties: {total: {type: integer}, disabled: {type: integer}, failing: {type: integer}, in_outage: {type: integer}}
-        in_flight:
-          type: object
-          required: [running, dispatched, queued]
-          properties: {running: {type: integer}, dispatched: {type: integer}, queued: {type: integer}}
-        outages:
-          type: array
-          description: Up to 20 jobs that don't work, the latest outage first.
-          items:
-            type: object
-            required: [job, problem, since, count, node, detail]
-            properties:
-              job: {type: string}
-              problem: {type: string, enum: [failed, missed, late, long, unusual]}
-              since: {type: string, format: date-time}
-              count: {type: integer, description: The number of runs that failed.}
-              node: {type: string, description: 'The node that is away, if that is the reason.'}
-              detail: {type: string}
-        runs: {type: array, description: "The newest that have not ended.", items: {$ref: "#/components/schemas/RunInShort"}}
-        problems:
-          type: array
-          description: The newest failed or missed execution of each job in the last day.
-          items: {$ref: "#/components/schemas/RunInShort"}
-        day:
-          type: object
-          description: How many executions ended in the last day. Includes at most 10,000 from before this server started.
-          required: [success, failed, killed, skipped, missed]
-          properties:
-            success: {type: integer}
-            failed: {type: integer, description: Includes the killed ones.}
-            killed: {type: integer}
-            skipped: {type: integer}
-            missed: {type: integer}
-        minutes:
-          type: object
-          description: The number of executions that ended in each of the last 60 minutes.
-          required: [start, success, failed, killed, skipped, missed, late]
-          properties:
-            start: {type: string, format: date-time}
-            success: {type: array, items: {type: integer}}
-            failed: {type: array, items: {type: integer}, description: Includes the killed ones.}
-            killed: {type: array, items: {type: integer}}
-            skipped: {type: array, items: {type: integer}}
-            missed: {type: array, items: {type: integer}}
-            late:
-              type: array
-              description: The largest delay of a scheduled start, in seconds.
-              items: {type: number, nullable: true}
-        upcoming:
-          type: array
-          description: Each job's next fire.
-          items:
-            type: object
-            required: [job, time]
-            properties:
-              job: {type: string}
-              time: {type: string, format: date-time}
-
-    Period:
-      type: object
-      required: [complete, since, until, total, buckets, broken_count, broken, recovered]
-      properties:
-        complete:
-          type: boolean
-          description: Whether all executions were examined. If not, some of the older failures and start delays are missing.
-        since: {type: string, format: date-time}
-        until: {type: string, format: date-time}
-        total:
-          type: object
-          description: The number of executions with each result. `failed` includes those that timed out or were lost.
-          required: [success, failed, killed, missed, skipped]
-          properties: {success: {type: integer}, failed: {type: integer}, killed: {type: integer}, missed: {type: integer}, skipped: {type: integer}}
-        buckets:
-          type: object
-          description: The same numbers for each part of the period, which lasts `seconds`. The first one begins at `start`.
-          required: [start, seconds, success, failed, killed, missed, skipped, late]
-          properties:
-            start: {type: string, format: date-time}
-            seconds: {type: integer}
-            success: {type: array, items: {type: integer}}
-            failed: {type: array, items: {type: integer}}
-            killed: {type: array, items: {type: integer}}
-            missed: {type: array, items: {type: integer}}
-            skipped: {type: array, items: {type: integer}}
-            late:
-              type: array
-              description: The largest delay of a scheduled start, in seconds.
-              items: {type: number, nullable: true}
-        broken_count: {type: integer, description: How many jobs broke before the end of the period and still don't work.}
-        broken:
-          type: array
-          description: |
-            Up to 50 of these jobs, the gravest and latest problems first. `run` is the newest run with the problem. It is left out if
-            the history no longer has it.
-          items:
-            type: object
-            required: [job, problem, since, count, node, detail, external, last_line]
-            properties:
-              job: {type: string}
-              problem: {type: string, enum: [failed, missed, late, long, unusual]}
-              since: {type: string, format: date-time}
-              count: {type: integer, description: The number of runs that failed.}
-              node: {type: string, description: 'The node that is away, if that is the reason.'}
-              detail: {type: string}
-              external: {type: boolean, description: Whether the job runs elsewhere.}
-              last_line: {type: string, description: The last line of the output of `run`.}
-              run: {$ref: "#/components/schemas/RunInShort"}
-        recovered:
-          type: array
-          description: Up to 50 jobs that failed in the period and are not broken now, the latest failures first.
-          items:
-            type: object
-            required: [job, recovered, external, run, last_line]
-            properties:
-              job: {type: string}
-              recovered: {type: string, format: date-time, nullable: true, description: When it worked again; null if it has not succeeded since.}
-              external: {type: boolean, description: Whether the job runs elsewhere.}
-              run: {$ref: "#/components/schemas/RunInShort"}
-              last_line: {type: string, description: The last line of that run's output.}
-
-    Event:
-      type: object
-      description: One server-sent event.
-      required: [id, event, data]
-      properties:
-        id: {type: string}
-        event: {type: string}
-        data: {type: string, description: "JSON in one line."}
-
-    Fires:
-      type: object
-      required: [description, fires]
-      properties:
-        description: {type: string, description: The schedule in plain English.}
-        timezone: {type: string, description: "The time zone of the schedule, or of the first of several. Missing if the job follows others."}
-        fires: {type: array, items: {$ref: "#/components/schemas/Fire"}}
-        warnings:
-          type: array
-          description: Likely mistakes in the schedules, with what to write instead. Only in previews.
-          items: {$ref: "#/components/schemas/FieldError"}
-
-    Fire:
-      type: object
-      required: [time, local, dst]
-      properties:
-        time: {type: string, format: date-time}
-        local: {type: string, format: date-time, description: "On the clock of the schedule's zone."}
-        dst:
-          type: string
-          nullable: true
-          description: |
-            How daylight saving affects the fire. `after_gap`: its time is skipped, so it runs right after the gap. `first_of_two`: its
-            time occurs twice, and it runs the first time. `clock_changed`: the clock has changed since the previous fire. null: not
-            at all.
-          enum: [after_gap, first_of_two, clock_changed, null]
-
-    Applied:
-      type: object
-      required: [kind, name, action, changes]
-      properties:
-        kind: {type: string, enum: [job]}
-        name: {type: string}
-        action:
-          type: string
-          description: |
-            `conflict`: someone else has changed the job in the meantime. `refused`: it can't be written, for example because it comes
-            from a directory. `failed`: the store is unavailable, so try again.
-          enum: [created, changed, unchanged, conflict, refused, failed]
-        changes:
-          type: array
-          description: The fields that differ, or those of a new job that are not the default.
-          items:
-            type: object
-            required: [field, old, new]
-            properties:
-              field: {type: string, description: With dots inside nested fields.}
-              old: {description: "Any JSON value, or null."}
-              new: {description: "Any JSON value, or null."}
-        fires:
-          type: object
-          description: The next fires of the `old` and the `new` schedule, if a dry run finds that it would change.
-          additionalProperties: {type: array, items: {$ref: "#/components/schemas/Fire"}}
-        problem: {type: string, description: Why the job was not written.}
-        warnings:
-          type: array
-          description: Likely mistakes in the job, each with the fix.
-          items: {$ref: "#/components/schemas/FieldError"}
-
-    Explanation:
-      type: object
-      required: [job, at, verdict, explanation, fire_time, next, definition, definition_since, definition_by, executions, state, before, after]
-      properties:
-        job: {type: string}
-        at: {type: string, format: date-time}
-        verdict: {$ref: "#/components/schemas/Verdict"}
-        explanation: {type: string, description: "The verdict and its reasons in plain English."}
-        fire_time: {type: string, format: date-time, nullable: true}
-        next: {type: string, format: date-time, nullable: true, description: "The fire after `at`, by the definition of that time."}
-        definition: {type: object, nullable: true, description: "The job's definition at that time."}
-        definition_since: {type: string, format: date-time, nullable: true}
-        definition_by: {type: string, nullable: true}
-        executions: {type: array, items: {$ref: "#/components/schemas/ExecutionRecord"}}
-        state: {type: string, nullable: true, description: "The state of the run, the worst one if its executions differ; null if there is none."}
-        before: {type: array, description: "The fires and runs before that time, newest first.", items: {$ref: "#/components/schemas/NearbyFire"}}
-        after: {type: array, description: "The fires and runs after that time, oldest first.", items: {$ref: "#/components/schemas/NearbyFire"}}
-
-    NearbyFire:
-      type: object
-      required: [at, verdict, state, explanation]
-      properties:
-        at: {type: string, format: date-time, description: "The time by which it can be explained."}
-        verdict: {$ref: "#/components/schemas/Verdict"}
+        job_name: {type: string}
+        group: {type: integer, format: int64}
+        run_id: {$ref: '#/components/schemas/RunId'}
         state:
           type: string
-          nullable: true
-          description: The state of its executions, the worst one if they differ; null if there are none.
-        explanation: {type: string}
-
-    Verdict:
-      type: string
-      enum: [ran, in_flight, waiting, skipped, missed, undecided, forgotten, will_run, will_not_run, no_fire, no_job]
-
-    Change:
+          enum: [waiting, running, ended]
+          description: '`waiting` until a node is chosen, and `ended` once all nodes are done and no retry is left.'
+        success: {type: boolean, description: Whether the run has ended and every node succeeded.}
+        executions:
+          type: array
+          items: {$ref: '#/components/schemas/Execution'}
+    Secret:
       type: object
-      required: [at, by, action, changes, job]
+      description: A secret of jobs, without its value.
+      required: [name, description, updated_at, updated_by, jobs]
       properties:
-        at: {type: string, format: date-time}
-        by: {type: string}
-        action: {type: string, enum: [created, changed, deleted]}
-        changes:
+        name: {type: string}
+        description: {type: string}
+        updated_at: {type: string, format: date-time, nullable: true}
+        updated_by: {type: string}
+        jobs:
+          type: array
+          items: {type: string}
+          description: The jobs that use it.
+        warnings:
+          type: array
+          items: {$ref: '#/components/schemas/FieldError'}
+          description: Only after a write.
+    Session:
+      type: object
+      description: Somebody who has signed in at the identity provider.
+      required: [id, name, roles, created_at, expires_at, used_at, from]
+      properties:
+        id: {type: string}
+        name: {type: string, description: 'The person, as changes name them.'}
+        roles:
+          type: array
+          items: {type: string}
+        created_at: {type: string, format: date-time}
+        expires_at: {type: string, format: date-time}
+        used_at: {type: string, format: date-time, description: 'When it was last used, within five minutes.'}
+        from: {type: string, description: The address from which it was last used.}
+    SignIn:
+      type: object
+      description: How people can sign in.
+      required: [tokens, provider]
+      properties:
+        tokens: {type: boolean, description: Whether a token is accepted.}
+        provider:
           type: object
-          description: The fields that differ from the previous definition.
-          additionalProperties:
-            type: object
-            required: [old, new]
-            properties: {old: {}, new: {}}
-        job: {type: object, nullable: true}
-
+          description: The identity provider.
+          required: [name, url]
+          properties:
+            name: {type: string}
+            url: {type: string, description: 'Where a browser begins to sign in, perhaps relative to `/v1/`. `?page=` is the part of the
+                dashboard''s address from its `#`, to which the browser then returns.'}
+          nullable: true
+    SignedOut:
+      type: object
+      description: Where the browser also ends its session at the identity provider.
+      required: [url]
+      properties:
+        url: {type: string, nullable: true}
+    Source:
+      type: object
+      description: A server's job directory and its state.
+      required: [directory, state, looked_at, digest, files, jobs, problems, warnings]
+      properties:
+        directory: {type: string}
+        state:
+          type: string
+          enum: [pending, applied, refused, outdated]
+          description: '`applied`: the cluster''s jobs match it, except for `problems`. `refused`: it is invalid, so the earlier jobs stay.
+            `outdated`: another server has a newer version. `pending`: it can''t be written to the store yet.'
+        looked_at: {type: string, format: date-time, nullable: true}
+        digest: {type: string, description: Identifies the content of all files.}
+        files:
+          type: array
+          items: {type: string}
+        jobs:
+          type: array
+          items: {type: string}
+          description: The jobs that it defines.
+        problems:
+          type: array
+          items: {type: string}
+        warnings:
+          type: array
+          items: {type: string}
+    StaleSince: {type: string, format: date-time, description: 'While the store is unavailable, the time when this server''s copy of it
+        was last up to date.'}
+    State:
+      type: string
+      enum: [queued, dispatched, running, success, failed, timed_out, killed, lost, skipped, missed]
     Stats:
       type: object
+      description: The last days, oldest first.
       required: [stats]
       properties:
         stats:
           type: array
-          items:
-            type: object
-            required: [date, success_count, failed_count]
-            properties:
-              date: {type: string, format: date}
-              success_count: {type: integer}
-              failed_count: {type: integer}
+          items: {$ref: '#/components/schemas/Day'}
+    Subject:
+      type: object
+      description: What a notification says about one job, or about an alarm.
+      required: [name, problem, since, ended_at, count, group, run_id, last_group, last_run_id, node, detail]
+      properties:
+        name: {type: string, description: 'A job, or an alarm if the problem is `fault`.'}
+        problem:
+          type: string
+          enum: [failed, missed, late, long, unusual, fault]
+        since: {type: string, format: date-time}
+        ended_at: {type: string, format: date-time, nullable: true}
+        count: {type: integer, description: The number of runs that failed.}
+        group: {type: integer, format: int64, description: The run that failed first.}
+        run_id: {type: string, description: The same as text; empty for an alarm.}
+        last_group: {type: integer, format: int64, description: The run that failed last.}
+        last_run_id: {type: string, description: The same as text; empty for an alarm.}
+        node: {type: string, description: 'The node that is away, if that is the reason.'}
+        detail: {type: string}
+    Tick:
+      type: object
+      description: An execution as a mark in a chart.
+      required: [id, state, at, seconds]
+      properties:
+        id: {type: string}
+        state: {$ref: '#/components/schemas/State'}
+        at: {type: string, format: date-time, nullable: true, description: 'When it started, or should have.'}
+        seconds: {type: number, nullable: true, description: 'How long it ran; null if it did not run, or still does.'}
+    Token:
+      type: object
+      description: A token of the API, with the names of its roles. Only the answer that makes it has its text.
+      required: [name, roles, created_at, created_by, expires_at, used_at, used_from, expired]
+      properties:
+        name: {type: string}
+        roles:
+          type: array
+          items: {type: string}
+        created_at: {type: string, format: date-time, nullable: true}
+        created_by: {type: string}
+        expires_at: {type: string, format: date-time, nullable: true}
+        used_at: {type: string, format: date-time, nullable: true, description: 'The last use, shown within five minutes.'}
+        used_from: {type: string, description: The address from which it was last used.}
+        expired: {type: boolean}
+    Totals:
+      type: object
+      description: The number of executions with each result. `failed` includes those that timed out or were lost.
+      required: [success, failed, killed, missed, skipped]
+      properties:
+        success: {type: integer}
+        failed: {type: integer}
+        killed: {type: integer}
+        missed: {type: integer}
+        skipped: {type: integer}
+    Trigger:
+      type: object
+      description: A trigger whose run has not started.
+      required: [job_name, group, run_id, at, trigger, trigger_type, trigger_description, trigger_data, triggered_by, triggered_at, env]
+      properties:
+        job_name: {type: string}
+        group: {type: integer, format: int64, description: The group of its run.}
+        run_id: {$ref: '#/components/schemas/RunId'}
+        at: {type: string, format: date-time, nullable: true, description: When to run.}
+        trigger:
+          type: string
+          enum: [schedule, manual, parent, backfill, create, file, link]
+        trigger_type: {type: string}
+        trigger_description: {type: string}
+        trigger_data: {type: object, nullable: true}
+        triggered_by: {type: string}
+        triggered_at: {type: string, format: date-time, nullable: true, description: When it was asked for.}
+        env:
+          type: object
+          additionalProperties: {type: string}
+    UpcomingFire:
+      type: object
+      description: A job's next fire.
+      required: [job, time]
+      properties:
+        job: {type: string}
+        time: {type: string, format: date-time}
+    UsedLink:
+      type: object
+      description: The run that a link has triggered.
+      required: [job_name, run]
+      properties:
+        job_name: {type: string}
+        run: {$ref: '#/components/schemas/Run'}
+    Verdict:
+      type: string
+      enum: [ran, in_flight, waiting, skipped, missed, undecided, forgotten, will_run, will_not_run, no_fire, no_job]
+    # to here.

@@ -1,13 +1,13 @@
-"""Writes what follows from the fields of `Job`, `Channel` and `Role`, and from the options of executors: their schemas
-in openapi.yaml, and the client's `Job`.
+"""Writes the schemas in openapi.yaml that follow from the code, and the client's types. Those of documents (jobs,
+channels, roles, calendars) and of executors' options are made here, and those of other answers in `answer_schemas.py`.
 
 python .ci/shapes.py
 """
 
 from __future__ import annotations
 
-import ast
 import inspect
+import re
 import textwrap
 from collections.abc import Set
 from enum import Enum
@@ -15,13 +15,16 @@ from pathlib import Path
 from typing import Any, get_args
 
 import yaml
+from answer_schemas import AnswerSchemas, descriptions, reference
+from client_types import ClientTypes
 from pydantic import TypeAdapter
 
+from dkronpy.api.calendars import CalendarReviewShape
 from dkronpy.api.openapi import option_schema
-from dkronpy.api.shapes import JOB_FIELDS
+from dkronpy.api.shapes import JOB_FIELDS, JobStateShape
 from dkronpy.executors import found
 from dkronpy.model.access import Role
-from dkronpy.model.calendar import Blackout
+from dkronpy.model.calendar import Blackout, Calendar, calendar_document
 from dkronpy.model.channel import KINDS, Channel
 from dkronpy.model.channel_secrets import SECRETS
 from dkronpy.model.document import Document, written_fields
@@ -34,48 +37,6 @@ BEGIN, END = "# Written by .ci/shapes.py: don't edit from here\n", "# to here.\n
 
 COMPONENTS = (Blackout, ScheduleEntry)
 """Records with a schema of their own."""
-
-
-def descriptions(record: type[Document]) -> dict[str, str]:
-    """Return the texts below a record's fields."""
-    (tree,) = ast.parse(textwrap.dedent(inspect.getsource(record))).body
-    assert isinstance(tree, ast.ClassDef)
-    found: dict[str, str] = {}
-    for field, text in zip(tree.body, tree.body[1:], strict=False):
-        match field, text:
-            case ast.AnnAssign(target=ast.Name(id=name)), ast.Expr(value=ast.Constant(value=str(words))):
-                found[name] = " ".join(words.split())
-    return found
-
-
-STATE = {
-    "id": {"type": "string"},
-    "success_count": {"type": "integer", "format": "int64"},
-    "error_count": {"type": "integer", "format": "int64"},
-    "last_success": {"type": "string", "format": "date-time", "nullable": True},
-    "last_error": {"type": "string", "format": "date-time", "nullable": True},
-    "dependent_jobs": {"type": "array", "nullable": True, "items": {"type": "string"}},
-    "status": {"type": "string", "enum": ["", "success", "failed", "partially_failed"]},
-    "check": {"$ref": "#/components/schemas/Check"},
-    "next": {"type": "string", "format": "date-time", "nullable": True},
-    **{name: {"type": "string", "description": descriptions(Job)[name]} for name in ("source", "removed_from")},
-    "created_at": {"type": "string", "format": "date-time", "nullable": True},
-    "updated_at": {"type": "string", "format": "date-time", "nullable": True},
-    "running": {"type": "integer", "description": "Executions that have not ended."},
-    "waiting": {"type": "integer", "description": "How many of those wait for their turn or for a node."},
-    "missed_count": {
-        "type": "integer",
-        "format": "int64",
-        "description": "Runs that should have started but could not: there was no node for them, or it was too late.",
-    },
-    "last_missed": {"type": "string", "format": "date-time", "nullable": True},
-    "usual_seconds": {
-        "type": "number",
-        "nullable": True,
-        "description": "The median duration of the last five successful runs. Null until there were five.",
-    },
-}
-"""The fields of a job in answers that are not part of its definition."""
 UNUSED = {"$defs", "title", "propertyNames"}
 LIMITS = {"minLength", "maxLength", "pattern", "minimum", "maximum", "minItems", "maxItems", "maxProperties", "default"}
 """Keywords that say what users may write. Answers have what was stored, perhaps by another version."""
@@ -93,15 +54,16 @@ EXAMPLE = {
 }
 
 
-def job_schemas() -> dict[str, Any]:
+def job_schemas(answers: AnswerSchemas) -> dict[str, Any]:
     """Return the schemas of openapi.yaml that describe jobs."""
     fields = _schema(Job, answer=False)["properties"]
-    shown = _schema(Job, answer=True)["properties"] | STATE
+    shown = _schema(Job, answer=True)["properties"] | answers.of_object(JobStateShape)["properties"]
+    shown |= {name: {"type": "string", "description": descriptions(Job)[name]} for name in ("source", "removed_from")}
     dependency, notify = shown["depends_on"], fields["notify"]
-    shown["depends_on"] = {"$ref": "#/components/schemas/Dependency"}
-    fields["notify"] = {"$ref": "#/components/schemas/NotifyFields"}
+    shown["depends_on"] = reference("Dependency")
+    fields["notify"] = reference("NotifyFields")
     parents = dependency["properties"]["parents"]
-    parent, parents["items"] = parents["items"], {"$ref": "#/components/schemas/DependencyParent"}
+    parent, parents["items"] = parents["items"], reference("DependencyParent")
     for name in ("tags", "metadata"):
         shown[name]["nullable"] = True
     return {
@@ -111,7 +73,10 @@ def job_schemas() -> dict[str, Any]:
             "type": "object", "required": ["name", "executor"], "properties": fields, "example": EXAMPLE
         },
         "Job": {
-            "type": "object", "required": [*JOB_FIELDS], "properties": {name: shown[name] for name in JOB_FIELDS}
+            "type": "object",
+            "description": "A job with its state.",
+            "required": [*JOB_FIELDS],
+            "properties": {name: shown[name] for name in JOB_FIELDS},
         },
         "Dependency": dependency,
         "DependencyParent": parent,
@@ -146,9 +111,15 @@ def channel_schemas() -> dict[str, Any]:
         "updated_at": {"type": "string", "format": "date-time", "nullable": True},
         "updated_by": {"type": "string"},
     }  # fmt: skip
+    changed = {
+        "type": "array",
+        "items": {"type": "string"},
+        "description": "The secrets that differ from the stored ones.",
+    }
     return {
         "ChannelFields": {"type": "object", "properties": fields},
-        "Channel": {"type": "object", "required": [*properties], "properties": properties},
+        "Channel": _answer("Where notifications go, without its secrets.", properties),
+        "ChangedChannel": _extended("Channel", "A channel after a write.", {"changed_secrets": changed}, required=True),
     }
 
 
@@ -168,7 +139,33 @@ def role_schemas() -> dict[str, Any]:
     }
     return {
         "RoleFields": {"type": "object", "required": ["level"], "properties": fields["properties"]},
-        "Role": {"type": "object", "required": [*properties], "properties": properties},
+        "Role": _answer("What the holders of a role may do, and with which jobs.", properties),
+    }
+
+
+def calendar_schemas(answers: AnswerSchemas) -> dict[str, Any]:
+    """Return the schemas of openapi.yaml that describe calendars in answers."""
+    shown = _schema(Calendar, answer=True)["properties"] | {
+        "name": {"type": "string"},
+        "holiday_days": {
+            "type": "array", "items": {"type": "string"}, "description": descriptions(Calendar)["holiday_days"]
+        },
+    }  # fmt: skip
+    properties = {name: shown[name] for name in calendar_document("", Calendar())}
+    review = answers.of_object(CalendarReviewShape)["properties"]
+    return {
+        "Calendar": _answer("Times when jobs do not run.", properties),
+        "ChangedCalendar": _extended("Calendar", "A calendar after a write.", review, required=False),
+    }
+
+
+def execution_schemas(execution: dict[str, Any]) -> dict[str, Any]:
+    """Split the schema of executions, whose struct is also used without output."""
+    record = {**execution["properties"]}
+    output = {name: record.pop(name) for name in ("output", "output_truncated")}
+    return {
+        "ExecutionRecord": {**execution, "description": "An execution without its output.", "properties": record},
+        "Execution": _extended("ExecutionRecord", execution["description"], output, required=True),
     }
 
 
@@ -178,6 +175,16 @@ def option_schemas() -> dict[str, Any]:
     for executor in found.documented():
         schemas |= option_schema(executor)
     return schemas
+
+
+def _answer(description: str, properties: dict[str, Any]) -> dict[str, Any]:
+    return {"type": "object", "description": description, "required": [*properties], "properties": properties}
+
+
+def _extended(base: str, description: str, properties: dict[str, Any], *, required: bool) -> dict[str, Any]:
+    """Return the schema of an object that has more fields than the schema `base`."""
+    more = {"type": "object", **({"required": [*properties]} if required else {}), "properties": properties}
+    return {"description": description, "allOf": [reference(base), more]}
 
 
 def _schema(record: type[Document], *, answer: bool) -> dict[str, Any]:
@@ -230,7 +237,7 @@ def _completed(schema: dict[str, Any], record: type[Document], *, answer: bool) 
                 whole = part["items"] = whole["oneOf"][-1]
             _completed(whole["oneOf"][-1] if "oneOf" in whole else whole, inner, answer=answer)
             if inner in COMPONENTS:
-                part["items"] = {"$ref": f"#/components/schemas/{inner.__name__}"}
+                part["items"] = reference(inner.__name__)
         if answer:
             continue
         if not field.required:
@@ -259,44 +266,23 @@ def _record_in(type: Any) -> type[Document] | None:
     return next((found for part in get_args(type) if (found := _record_in(part))), None)
 
 
-def replaced(path: Path, text: str) -> str:
-    """Return the file with a new text between the marks."""
-    before, _, rest = path.read_text().partition(BEGIN)
-    indent = before.rpartition("\n")[2]
+def generated() -> dict[Path, str]:
+    """Return the new texts of openapi.yaml and of the client's types. Of the answers, the document gets those to which
+    its other parts refer."""
+    before, _, rest = OPENAPI.read_text().partition(BEGIN)
     _, _, after = rest.partition(END)
-    return f"{before}{BEGIN}{textwrap.indent(text, indent)}{indent}{END}{after}"
-
-
-def openapi() -> str:
-    """Return openapi.yaml with the schemas of jobs, executors' options, channels and roles."""
-    schemas = job_schemas() | option_schemas() | channel_schemas() | role_schemas()
-    return replaced(OPENAPI, yaml.safe_dump(schemas, sort_keys=False, width=130, default_flow_style=None))
-
-
-def client() -> str:
-    """Return the client's shapes with the fields of a job."""
-    schemas = job_schemas()
-    fields = schemas["Job"]["properties"].items()
-    return replaced(CLIENT, "".join(f"{name}: {_python_type(schema, schemas)}\n" for name, schema in fields))
-
-
-def _python_type(schema: dict[str, Any], schemas: dict[str, Any]) -> str:
-    if "$ref" in schema:
-        name = schema["$ref"].split("/")[-1]
-        return _python_type(schemas[name], schemas) if name in schemas else "str"
-    match schema.get("type"):
-        case "array":
-            found = f"list[{_python_type(schema['items'], schemas)}]"
-        case "object" if "additionalProperties" in schema:
-            found = f"dict[str, {_python_type(schema['additionalProperties'], schemas)}]"
-        case "object":
-            texts = all(part.get("type") == "string" for part in schema["properties"].values())
-            found = f"dict[str, {'str' if texts else 'Any'}]"
-        case plain:
-            found = {"string": "str", "integer": "int", "number": "float", "boolean": "bool"}[plain]
-    return f"{found} | None" if schema.get("nullable") else found
+    answers = AnswerSchemas()
+    answers.add(re.findall(r"#/components/schemas/(\w+)", before + after))
+    schemas = job_schemas(answers) | option_schemas() | channel_schemas() | role_schemas() | calendar_schemas(answers)
+    schemas |= dict(sorted(answers.named.items())) | execution_schemas(answers.named["Execution"])
+    text = yaml.safe_dump(schemas, sort_keys=False, width=130, default_flow_style=None)
+    indent = before.rpartition("\n")[2]
+    return {
+        OPENAPI: f"{before}{BEGIN}{textwrap.indent(text, indent)}{indent}{END}{after}",
+        CLIENT: ClientTypes(schemas).module(),
+    }
 
 
 if __name__ == "__main__":
-    OPENAPI.write_text(openapi())
-    CLIENT.write_text(client())
+    for path, text in generated().items():
+        path.write_text(text)

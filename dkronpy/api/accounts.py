@@ -12,13 +12,14 @@ from dkronpy.api.answers import Problem, answer, invalid
 from dkronpy.api.callers import Callers
 from dkronpy.api.context import Context
 from dkronpy.api.requests import json_object
-from dkronpy.api.shapes import time_or_null
+from dkronpy.api.shapes import Timestamp, time_or_null
 from dkronpy.api.sign_in.people import Person
 from dkronpy.catalog.accounts import all_roles
 from dkronpy.model.access import BUILT_IN, Need, Role
 from dkronpy.model.credentials import TokenRecord, WebSession
 from dkronpy.model.fields import SpecError, validated
 from dkronpy.model.requests import TokenSpec
+from dkronpy.model.times import rfc3339
 from dkronpy.model.unknown_fields import unknown_fields
 
 # ---- /v1/roles: what the holders of tokens, and members of the identity provider's groups, may do.
@@ -117,15 +118,17 @@ _OPEN: Final = (
 
 
 class TokenShape(msgspec.Struct, frozen=True):
-    """A token without its text. `used_at` and `used_from` tell of its last use, some minutes late."""
+    """A token of the API, with the names of its roles. Only the answer that makes it has its text."""
 
     name: str
     roles: tuple[str, ...]
-    created_at: str | None
+    created_at: Timestamp | None
     created_by: str
-    expires_at: str | None
-    used_at: str | None
+    expires_at: Timestamp | None
+    used_at: Timestamp | None
+    """The last use, shown within five minutes."""
     used_from: str
+    """The address from which it was last used."""
     expired: bool
 
 
@@ -133,6 +136,7 @@ class NewTokenShape(TokenShape, frozen=True):
     """A new token with its text."""
 
     token: str
+    """Its text, which is not shown again."""
 
 
 class TokenRoutes:
@@ -193,6 +197,21 @@ class TokenRoutes:
 # ---- The sessions of people who have signed in at the identity provider.
 
 
+class SessionShape(msgspec.Struct, frozen=True, rename={"used_from": "from"}):
+    """Somebody who has signed in at the identity provider."""
+
+    id: str
+    name: str
+    """The person, as changes name them."""
+    roles: list[str]
+    created_at: Timestamp
+    expires_at: Timestamp
+    used_at: Timestamp
+    """When it was last used, within five minutes."""
+    used_from: str
+    """The address from which it was last used."""
+
+
 class SessionRoutes:
     def __init__(self, context: Context, callers: Callers) -> None:
         self._sessions = context.services.sessions
@@ -213,13 +232,13 @@ class SessionRoutes:
             raise Problem(404, f"there is no session {id[:100]!r}: GET /v1/sessions lists them")
         return answer(request, self._shape(id, session))
 
-    def _shape(self, id: str, session: WebSession) -> dict[str, Any]:
-        return {
-            "id": id,
-            "name": session.name,
-            "roles": [role.name for role in self._callers.access_of_person(Person(session.name, session.groups)).roles],
-            "created_at": time_or_null(session.since),
-            "expires_at": time_or_null(session.expires),
-            "used_at": time_or_null(session.used),
-            "from": session.used_from,
-        }
+    def _shape(self, id: str, session: WebSession) -> SessionShape:
+        return SessionShape(
+            id=id,
+            name=session.name,
+            roles=[role.name for role in self._callers.access_of_person(Person(session.name, session.groups)).roles],
+            created_at=rfc3339(session.since),
+            expires_at=rfc3339(session.expires),
+            used_at=rfc3339(session.used),
+            used_from=session.used_from,
+        )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from enum import StrEnum
-from typing import Any, Final
+from typing import Annotated, Any, Final, Literal
 
 import msgspec
 from aiohttp import web
@@ -14,6 +14,7 @@ from dkronpy.api.access import Visibility, needs
 from dkronpy.api.answers import answer, invalid, no_job
 from dkronpy.api.context import Context
 from dkronpy.api.requests import integer, switch, time
+from dkronpy.api.shapes import Timestamp, one_of
 from dkronpy.catalog.job_names import job_name
 from dkronpy.history.contract import AuditQuery, Found
 from dkronpy.model.access import Need
@@ -31,20 +32,32 @@ _CURSOR: Final = re.compile(r"\d{20}-[0-9a-f]{6}", re.ASCII)
 
 
 class AuditEntryShape(msgspec.Struct, frozen=True, gc=False):
-    """One act. `run_id` names the run that was started or ended, and `execution` the execution that was ended."""
+    """What somebody did, or tried if it was not `allowed`. `kind` and `name` say to what."""
 
     id: str
-    at: str
+    at: Timestamp
     by: str
-    action: str
-    kind: str
+    """A token's name, `api` without tokens, a node or one of its directories, or the link that was used. Empty if it is
+    not known."""
+    action: Annotated[str, one_of(*Action, title="Action")]
+    kind: Annotated[str, one_of(*ObjectKind, title="ObjectKind")]
     name: str
+    """Runs, links, pings and backfills have the name of their job; the scheduling, the settings and the keyring have
+    none."""
     run_id: str
+    """The run that was started or ended; otherwise empty."""
     execution: str
+    """The execution that was ended; otherwise empty."""
     detail: str
+    """A few words: the fields that changed, the reason of a pause, the description of a trigger, the request that was
+    refused."""
     origin: str = msgspec.field(name="from")
+    """The address that the request came from. Empty if a node acted by itself."""
     allowed: bool
+    """False if the request was refused."""
     count: int
+    """How often this was done in a row. Refusals and acts that change nothing in the store are counted for up to ten
+    minutes."""
 
 
 class ActivityRoutes:
@@ -141,7 +154,7 @@ def _choice(request: web.Request, name: str, choices: type[StrEnum]) -> str:
 # ---- GET /v1/jobs/{job}/changes: who changed a job's definition, when and how.
 
 
-class Difference(msgspec.Struct, frozen=True):
+class DifferenceShape(msgspec.Struct, frozen=True):
     """The values of a field before and after a change."""
 
     old: Any
@@ -149,13 +162,15 @@ class Difference(msgspec.Struct, frozen=True):
 
 
 class ChangeShape(msgspec.Struct, frozen=True):
-    """One change: `action` is created, changed or deleted; `job` is the definition after it, null when deleted."""
+    """One change of a job's definition."""
 
-    at: str
+    at: Timestamp
     by: str
-    action: str
-    changes: dict[str, Difference]
+    action: Literal["created", "changed", "deleted"]
+    changes: dict[str, DifferenceShape]
+    """The fields that differ from the previous definition."""
     job: dict[str, Any] | None
+    """The definition after the change; null if the job was deleted."""
 
 
 class ChangeRoutes:
@@ -183,7 +198,7 @@ def changes(edits: Sequence[Edit]) -> list[ChangeShape]:
         after = None if edit.job is None else edit.job.document()
         if before is None and after is None:
             continue
-        differences: dict[str, Difference] = {}
+        differences: dict[str, DifferenceShape] = {}
         if after is None:
             action = "deleted"
         elif before is None:
@@ -191,7 +206,7 @@ def changes(edits: Sequence[Edit]) -> list[ChangeShape]:
         else:
             action = "changed"
             differences = {
-                field: Difference(before[field], after[field]) for field in after if before[field] != after[field]
+                field: DifferenceShape(before[field], after[field]) for field in after if before[field] != after[field]
             }
         shapes.append(ChangeShape(rfc3339(edit.since), edit.by, action, differences, after))
         before = after

@@ -59,10 +59,13 @@ class FieldError(msgspec.Struct, frozen=True):
     """A problem in one field, and how to fix it."""
 
     field: str
+    """With dots inside nested fields; empty for the whole."""
     message: str
 
 
-class _Document(msgspec.Struct, frozen=True):
+class ProblemShape(msgspec.Struct, frozen=True):
+    """An error, as in RFC 9457."""
+
     title: str
     status: int
     detail: str
@@ -87,7 +90,7 @@ class Problem(Exception):
         self.headers = headers
 
     def response(self) -> web.Response:
-        document = _Document(HTTPStatus(self.status).phrase, self.status, _printable(self.detail), self.errors)
+        document = ProblemShape(HTTPStatus(self.status).phrase, self.status, _printable(self.detail), self.errors)
         return web.Response(
             body=msgspec.json.encode(document), status=self.status, headers=self.headers, content_type=PROBLEM_JSON
         )

@@ -6,9 +6,11 @@ import asyncio
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass
 from operator import attrgetter
-from typing import Any, Final
+from typing import Any, Final, Literal
 
+import msgspec
 from aiohttp import web
+from msgspec import UNSET, UnsetType
 from msgspec.structs import replace
 
 from dkronpy.api.access import Visibility, by, caller, forbidden, needs
@@ -17,7 +19,7 @@ from dkronpy.api.context import Context
 from dkronpy.api.definitions import MAX_BODY, MAX_ERRORS, batches, checked_job, name_in, warnings_of
 from dkronpy.api.job_json import unhurried
 from dkronpy.api.requests import decode, read_body
-from dkronpy.api.schedules import next_fires
+from dkronpy.api.schedules import FireShape, next_fires
 from dkronpy.api.shapes import JOB_FIELDS
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.catalog.writing import EditConflict, JobError, Owned
@@ -41,6 +43,36 @@ _SHOWN_FIRES: Final = 3
 """How many fires of the old and the new schedule a dry run returns."""
 _DEFAULTS: Final = Job(name="").document()
 _timing_fields: Final = attrgetter(*TIMING)
+_Action = Literal["created", "changed", "unchanged", "conflict", "refused", "failed"]
+
+
+class FieldChangeShape(msgspec.Struct, frozen=True):
+    """A field that differs."""
+
+    field: str
+    """With dots inside nested fields."""
+    old: Any
+    """Any JSON value, or null."""
+    new: Any
+    """Any JSON value, or null."""
+
+
+class AppliedShape(msgspec.Struct, frozen=True):
+    """What `apply` did with a job, or would do."""
+
+    kind: Literal["job"]
+    name: str
+    action: _Action
+    """`conflict`: someone else has changed the job in the meantime. `refused`: it can't be written, for example because
+    it comes from a directory. `failed`: the store is unavailable, so try again."""
+    changes: list[FieldChangeShape]
+    """The fields that differ, or those of a new job that are not the default."""
+    fires: dict[str, list[FireShape]] | UnsetType
+    """The next fires of the `old` and the `new` schedule, if a dry run finds that it would change."""
+    problem: str | UnsetType
+    """Why the job was not written."""
+    warnings: list[FieldError] | UnsetType
+    """Likely mistakes in the job, each with the fix."""
 
 
 @dataclass(slots=True)
@@ -50,8 +82,7 @@ class _Plan:
     job: Job
     held: Versioned[Job] | None
     warnings: list[FieldError]
-    action: str
-    """`created`, `changed` or `unchanged`. If it can't be written: `conflict`, `refused` or `failed`."""
+    action: _Action
     problem: str = ""
 
 
@@ -174,27 +205,24 @@ class ApplyRoutes:
             plan.action = "failed" if found.status == 503 else "refused"
             plan.problem = "; ".join(f"{each.field}: {each.message}" for each in found.errors) or found.detail
 
-    def _row(self, plan: _Plan, exclusions: Exclusions | None) -> dict[str, Any]:
+    def _row(self, plan: _Plan, exclusions: Exclusions | None) -> AppliedShape:
         """Return what happened, or would happen, to a job. With `exclusions`, include the next fires if its schedule
         changes."""
         name, old = plan.job.name, None if plan.held is None else plan.held.value
-        changes: list[Any] = []
+        changes: list[FieldChangeShape] = []
         if plan.action != "unchanged":
             before = None if old is None else old.document()
-            changes = differences(before, plan.job.document(), {**_DEFAULTS, "name": name})
-        row: dict[str, Any] = {"kind": "job", "name": name, "action": plan.action, "changes": changes}
+            different = differences(before, plan.job.document(), {**_DEFAULTS, "name": name})
+            changes = [FieldChangeShape(**change) for change in different]
+        fires: dict[str, list[FireShape]] | UnsetType = UNSET
         if exclusions is not None and changes and (old and _timing(old)) != _timing(plan.job):
             versions = (("old", old, self._context.exclusions), ("new", plan.job, exclusions))
-            row["fires"] = {
+            fires = {
                 key: next_fires(known, job, schedule, self._now(), _SHOWN_FIRES)
                 for key, job, known in versions
                 if job is not None and _timing(job) and (schedule := readable_schedule(job)) is not None
             }
-        if plan.problem:
-            row["problem"] = plan.problem
-        if plan.warnings:
-            row["warnings"] = plan.warnings
-        return row
+        return AppliedShape("job", name, plan.action, changes, fires, plan.problem or UNSET, plan.warnings or UNSET)
 
 
 def _checked(
@@ -227,7 +255,7 @@ def _has_option(job: Job, path: str) -> bool:
     return table == "executor_config" and option in job.executor_config
 
 
-def _action(job: Job, held: Versioned[Job] | None) -> tuple[str, str]:
+def _action(job: Job, held: Versioned[Job] | None) -> tuple[_Action, str]:
     """Return what to do with a job, and why it can't be done."""
     if held is None:
         return "created", ""

@@ -15,7 +15,7 @@ from dkronpy.api.access import by, needs
 from dkronpy.api.answers import Problem, answer, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.requests import json_object
-from dkronpy.api.shapes import time_or_null
+from dkronpy.api.shapes import Timestamp, time_or_null
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.catalog.writing import IsExternal
@@ -29,7 +29,7 @@ from dkronpy.model.records import MAX_FIRES, Backfill, BackfillPolicy
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND
 from dkronpy.model.unknown_fields import check_names
-from dkronpy.planning.backfills import Past, Selection, TooManyFires, of_backfill, progress_of, select_fires
+from dkronpy.planning.backfills import LeftOut, Past, Selection, TooManyFires, of_backfill, progress_of, select_fires
 from dkronpy.planning.backlog import is_decided
 from dkronpy.schedule import ScheduleError
 from dkronpy.schedule.zones import with_offsets
@@ -76,23 +76,37 @@ class BackfillState(StrEnum):
 
 
 class BackfillShape(msgspec.Struct, frozen=True):
-    """The newest backfill of a job. `total` counts its fires, `started` those that have been started, and `in_flight`
-    their runs in flight."""
+    """A job's newest backfill and its progress."""
 
     job_name: str
-    start: str = msgspec.field(name="from")
-    end: str = msgspec.field(name="to")
+    start: Timestamp = msgspec.field(name="from")
+    end: Timestamp = msgspec.field(name="to")
     policy: BackfillPolicy
     parallel: int
+    """How many of its runs may be in flight at once."""
     state: BackfillState
     total: int
+    """Fires to run."""
     started: int
+    """How many of them have been started."""
     in_flight: int
-    asked_at: str | None
+    """How many of their runs are in flight."""
+    asked_at: Timestamp | None
     asked_by: str
-    ended_at: str | None
-    cancelled_at: str | None
+    ended_at: Timestamp | None
+    cancelled_at: Timestamp | None
     cancelled_by: str
+
+
+class BackfillChoiceShape(msgspec.Struct, frozen=True):
+    """The fires that a backfill runs, and those that it leaves out."""
+
+    fires: list[Timestamp]
+    """Oldest first."""
+    left_out: dict[LeftOut, int]
+    """The number of fires in the range that are left out, by reason."""
+    backfill: BackfillShape | None
+    """Null if there was nothing to run, or after a dry run."""
 
 
 class BackfillRoutes:
@@ -142,7 +156,7 @@ class BackfillRoutes:
                 )
             before = old.value.ranges(progress.started)
         choice = await self._choose(job.value, start, end, spec.policy, before, later=old is not None)
-        chosen = {"fires": [rfc3339(fire) for fire in choice.fires], "left_out": choice.left_out}
+        fires = [rfc3339(fire) for fire in choice.fires]
         wanted = Backfill(
             max(now, job.value.created, 0 if old is None else old.value.since + 1),
             by(request),
@@ -154,11 +168,11 @@ class BackfillRoutes:
             before,
         )
         if spec.dry_run or not choice.fires:
-            return answer(request, {**chosen, "backfill": None})
+            return answer(request, BackfillChoiceShape(fires, choice.left_out, None))
         if not await self._services.backfills.put(wanted, job, there):
             raise Problem(409, f"job {name!r}, or its backfill, has changed in the meantime: try again")
-        headers = {"Location": request.path}
-        return answer(request, {**chosen, "backfill": self._shape(name, wanted)}, status=201, headers=headers)
+        chosen = BackfillChoiceShape(fires, choice.left_out, self._shape(name, wanted))
+        return answer(request, chosen, status=201, headers={"Location": request.path})
 
     @needs(Need.RUN)
     async def cancel(self, request: web.Request) -> web.Response:

@@ -8,12 +8,14 @@ from typing import Any, Final
 
 import msgspec
 from aiohttp import web
+from msgspec import UNSET, UnsetType
 
 from dkronpy.api.access import by, needs
 from dkronpy.api.answers import FieldError, Problem, answer
 from dkronpy.api.context import Context
 from dkronpy.api.requests import integer, json_object
 from dkronpy.api.schedules import DEFAULT_COUNT, MAX_COUNT
+from dkronpy.api.shapes import Timestamp
 from dkronpy.model.access import Need
 from dkronpy.model.calendar import Calendar, calendar_document
 from dkronpy.model.fields import SpecError, check_name, validated
@@ -24,6 +26,41 @@ from dkronpy.schedule.zones import with_offsets
 
 _ANSWERED: Final = frozenset(("name", "holiday_days", "events", "warnings"))
 """The fields that only answers have. Clients may send them back."""
+
+
+class ExcludedTimeShape(msgspec.Struct, frozen=True):
+    """A time when a calendar excludes fires."""
+
+    start: Timestamp
+    end: Timestamp
+    summary: str
+    """The names of its holidays and events."""
+
+
+class ExcludedTimesShape(msgspec.Struct, frozen=True):
+    """The times of the coming year that a calendar excludes."""
+
+    timezone: str
+    """The calendar's, or else the server's: then its days are those of each job's zone."""
+    times: list[ExcludedTimeShape]
+
+
+class CalendarEventsShape(msgspec.Struct, frozen=True):
+    """The events of an iCalendar file."""
+
+    count: int
+    """How many events exclude any time."""
+    next: list[ExcludedTimeShape]
+    """Those that begin next."""
+
+
+class CalendarReviewShape(msgspec.Struct, frozen=True):
+    """What the answer to a write adds to a calendar."""
+
+    events: CalendarEventsShape | UnsetType
+    """What its iCalendar file excludes, if it has one."""
+    warnings: list[FieldError] | UnsetType
+    """Why the calendar may exclude less than you expect."""
 
 
 class CalendarRoutes:
@@ -65,8 +102,9 @@ class CalendarRoutes:
         count = integer(request, "count", DEFAULT_COUNT, least=1, most=MAX_COUNT)
         now = self._services.now()
         # Large iCalendar files and public holidays take a while to read.
-        timezone, found = await asyncio.to_thread(lambda: excluded_times(read(now), now, count))
-        return answer(request, {"timezone": timezone, "times": found})
+        timezone, times = await asyncio.to_thread(lambda: excluded_times(read(now), now, count))
+        shapes = [ExcludedTimeShape(time.start, time.end, time.summary) for time in times]
+        return answer(request, ExcludedTimesShape(timezone, shapes))
 
     @needs(Need.EDIT_ALL)
     async def put(self, request: web.Request) -> web.Response:
@@ -74,12 +112,12 @@ class CalendarRoutes:
         name = request.match_info["calendar"]
         data = await json_object(request)
         # Large iCalendar files and public holidays take a while to read.
-        calendar, covered = await asyncio.to_thread(self._checked, name, data)
-        if unknown := unknown_fields(Calendar, data, _ANSWERED):
-            covered["warnings"] = [FieldError(*each) for each in unknown] + covered.get("warnings", [])
+        calendar, events, warnings = await asyncio.to_thread(self._checked, name, data)
+        unknown = [FieldError(*each) for each in unknown_fields(Calendar, data, _ANSWERED)]
+        review = CalendarReviewShape(events, unknown + warnings or UNSET)
         status = 200 if name in self._context.calendars else 201
         await self._services.calendars.put(name, calendar, by=by(request))
-        return answer(request, calendar_document(name, calendar) | covered, status=status)
+        return answer(request, calendar_document(name, calendar) | msgspec.to_builtins(review), status=status)
 
     @needs(Need.EDIT_ALL)
     async def delete(self, request: web.Request) -> web.Response:
@@ -94,9 +132,11 @@ class CalendarRoutes:
             raise Problem(404, f"there is no calendar {name[:80]!r}")
         return name, calendar
 
-    def _checked(self, name: str, data: dict[str, Any]) -> tuple[Calendar, dict[str, Any]]:
-        """Return a calendar as it is stored, and the answer's fields on its iCalendar file. Raises SpecError with every
-        problem."""
+    def _checked(
+        self, name: str, data: dict[str, Any]
+    ) -> tuple[Calendar, CalendarEventsShape | UnsetType, list[FieldError]]:
+        """Return a calendar as it is stored, the events of its iCalendar file, and warnings about them. Raises
+        SpecError with every problem."""
         errors: list[tuple[str, str]] = []
         try:
             check_name(name)
@@ -110,10 +150,10 @@ class CalendarRoutes:
         if errors:
             raise SpecError(errors)
         if not calendar.icalendar:
-            return calendar, {}
+            return calendar, UNSET, []
         events, warnings = coverage(calendar, now)
         listed = [FieldError("icalendar", message) for message in warnings]
-        return calendar, {"events": events} | ({"warnings": listed} if listed else {})
+        return calendar, msgspec.convert(events, CalendarEventsShape), listed
 
 
 def _prepared(calendar: Calendar, now: int) -> Calendar:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
-from typing import Any, Final
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Annotated, Any, Final
 
 import msgspec
 from aiohttp import web
@@ -13,15 +13,15 @@ from dkronpy.api.access import EVERYBODY, by, caller, needs
 from dkronpy.api.answers import Problem, answer, invalid
 from dkronpy.api.context import Context, Keyring
 from dkronpy.api.requests import json_object
-from dkronpy.api.shapes import MemberShape, member_shape, time_or_null
+from dkronpy.api.shapes import MemberShape, Timestamp, member_shape, one_of, pause_shape, time_or_null
 from dkronpy.config.values import parse_key
 from dkronpy.gossip.gossip import KeyReport
 from dkronpy.model.access import OF_ALL, OF_JOB, Need
 from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.environment import secrets_in
 from dkronpy.model.fields import SpecError, validated
-from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.records import ClusterSettings, Pause
+from dkronpy.model.member import Member, MemberStatus, PeerState
+from dkronpy.model.records import ClusterSettings
 from dkronpy.model.unknown_fields import check_names
 from dkronpy.schedule import local_zone
 from dkronpy.web.routes import redirect, wants_page
@@ -30,6 +30,46 @@ from dkronpy.web.routes import redirect, wants_page
 
 MAX_REASON = 1000
 """The most characters in the reason for a pause."""
+
+
+class IndexShape(msgspec.Struct, frozen=True):
+    """A summary of the node. All values are strings, as Dkron's clients expect."""
+
+    agent: dict[str, str]
+    """The server's name and version, its store, and the time zone of jobs that have none."""
+    serf: dict[str, str]
+    tags: dict[str, str]
+
+
+class CallerShape(msgspec.Struct, frozen=True):
+    """Who sent the request, and what the dashboard has to know about the server."""
+
+    name: str
+    write: bool
+    """Whether they may write any job."""
+    tokens: bool
+    """Whether the server demands a sign-in."""
+    roles: list[dict[str, Any]]
+    """The roles, as in `/v1/roles`."""
+    allows: list[Annotated[Need, one_of(*OF_JOB, *OF_ALL)]]
+    """What the roles allow with the `job`; without one, with at least one job, with all jobs and with the cluster."""
+    groups: Sequence[str]
+    """The groups that the identity provider names."""
+    session: bool
+    """Whether the request has the cookie of a session, so that `POST /v1/sign-out` ends it."""
+    version: str
+    timezone: str
+    """The server's zone, in which jobs without a `timezone` run."""
+
+
+class PeerShape(msgspec.Struct, frozen=True):
+    """A server that takes part in the election."""
+
+    node: str
+    address: str
+    """Its RPC address."""
+    state: PeerState
+    """`leader`: won the election. `unreachable`: can't be reached by the server that sends the response."""
 
 
 class ClusterRoutes:
@@ -70,7 +110,6 @@ class ClusterRoutes:
 
     @needs(Need.SIGN_IN)
     async def index(self, request: web.Request) -> web.Response:
-        """Return a summary of the node. All values are strings, as Dkron's clients expect."""
         settings = self._services.settings()
         members = self._cluster.members()
         tags = dict[str, str]()
@@ -87,47 +126,38 @@ class ClusterRoutes:
             "event_queue",
             "query_queue",
         )
-        return answer(
-            request,
-            {
-                "agent": {
-                    "name": settings.node_name,
-                    "version": __version__,
-                    "timezone": local_zone(),
-                    "backend": str(settings.backend),
-                    "backend_status": "200" if self._services.mirror.healthy else "503",
-                },
-                "serf": {
-                    "members": str(len(members)),
-                    "failed": str(counts[MemberStatus.FAILED]),
-                    "left": str(counts[MemberStatus.LEFT]),
-                    **dict.fromkeys(zeros, "0"),
-                    "encrypted": "true" if settings.encrypt else "false",
-                    "coordinate_resets": "0",
-                },
-                "tags": tags,
-            },
-        )
+        agent = {
+            "name": settings.node_name,
+            "version": __version__,
+            "timezone": local_zone(),
+            "backend": str(settings.backend),
+            "backend_status": "200" if self._services.mirror.healthy else "503",
+        }
+        serf = {
+            "members": str(len(members)),
+            "failed": str(counts[MemberStatus.FAILED]),
+            "left": str(counts[MemberStatus.LEFT]),
+            **dict.fromkeys(zeros, "0"),
+            "encrypted": "true" if settings.encrypt else "false",
+            "coordinate_resets": "0",
+        }
+        return answer(request, IndexShape(agent, serf, tags))
 
     @needs(Need.SIGN_IN)
     async def whoami(self, request: web.Request) -> web.Response:
-        """Return who sent the request, what their roles are, and what the dashboard has to know about the server.
-        `allows` is about the job in `?job=NAME`, or without one, about all that there is."""
         who, visibility, job = caller(request), self._context.visibility(request), request.query.get("job", "")
-        return answer(
-            request,
-            {
-                "name": who.name,
-                "write": who.access.allows(Need.EDIT),
-                "tokens": who is not EVERYBODY,
-                "roles": [role.document() for role in who.access.roles],
-                "allows": [need for need in (OF_JOB if job else OF_JOB + OF_ALL) if visibility.allows(need, job)],
-                "groups": who.groups,
-                "session": bool(who.session),
-                "version": __version__,
-                "timezone": local_zone(),
-            },
+        shape = CallerShape(
+            name=who.name,
+            write=who.access.allows(Need.EDIT),
+            tokens=who is not EVERYBODY,
+            roles=[role.document() for role in who.access.roles],
+            allows=[need for need in (OF_JOB if job else OF_JOB + OF_ALL) if visibility.allows(need, job)],
+            groups=who.groups,
+            session=bool(who.session),
+            version=__version__,
+            timezone=local_zone(),
         )
+        return answer(request, shape)
 
     @needs(Need.SIGN_IN)
     async def leader(self, request: web.Request) -> web.Response:
@@ -150,7 +180,7 @@ class ClusterRoutes:
 
     @needs(Need.SIGN_IN)
     async def peers(self, request: web.Request) -> web.Response:
-        return answer(request, [msgspec.to_builtins(peer) for peer in self._cluster.peers()])
+        return answer(request, [PeerShape(peer.node, peer.address, peer.state) for peer in self._cluster.peers()])
 
     @needs(Need.ADMIN)
     async def drain(self, request: web.Request) -> web.Response:
@@ -196,18 +226,28 @@ class ClusterRoutes:
         return answer(request, pause_shape(await self._services.controls.unpause(by=by(request))))
 
 
-def pause_shape(pause: Pause | None) -> dict[str, Any]:
-    if pause is None or not pause.holds:
-        return {"paused": False}
-    return {"paused": True, "since": time_or_null(pause.since), "reason": pause.reason, "by": pause.by}
-
-
 # ---- /v1/keyring: list, install, use and remove gossip keys on all nodes at once.
 #
 # Keys are only sent in bodies, never in URLs, and are not logged. Even listing them requires a token with the scope
 # `write`.
 
 PATH: Final = "/v1/keyring"
+
+
+class KeyReportShape(msgspec.Struct, frozen=True):
+    """The result of an operation on the keys of all nodes."""
+
+    complete: bool
+    """Whether every node has done it."""
+    members: int
+    """The nodes that are alive."""
+    answered: int
+    errors: dict[str, str]
+    """The errors, by node."""
+    keys: dict[str, int]
+    """When listing: how many nodes have each key, in base64."""
+    primary: dict[str, int]
+    """When listing: how many nodes encrypt with each key."""
 
 
 class KeyringRoutes:
@@ -270,25 +310,19 @@ class KeyringRoutes:
         self._acts.note(by(request), action, ObjectKind.KEYRING)
 
 
-def _key_report(report: KeyReport) -> dict[str, Any]:
-    return {
-        "complete": report.complete,
-        "members": report.members,
-        "answered": report.answered,
-        "errors": report.errors,
-        "keys": report.keys,
-        "primary": report.primary,
-    }
+def _key_report(report: KeyReport) -> KeyReportShape:
+    return KeyReportShape(report.complete, report.members, report.answered, report.errors, report.keys, report.primary)
 
 
 # ---- /v1/settings: settings that apply to the whole cluster.
 
 
-class SettingsShape(msgspec.Struct, frozen=True):
-    """`env` is in the environment of every run."""
+class ClusterSettingsShape(msgspec.Struct, frozen=True):
+    """Settings of the whole cluster."""
 
     env: dict[str, str]
-    updated_at: str | None
+    """Variables in the environment of every run."""
+    updated_at: Timestamp | None
     updated_by: str
 
 
@@ -316,5 +350,5 @@ class SettingsRoutes:
         return answer(request, _settings_json(await self._controls.put_settings(env, by=by(request))))
 
 
-def _settings_json(settings: ClusterSettings) -> SettingsShape:
-    return SettingsShape(settings.env, time_or_null(settings.since), settings.by)
+def _settings_json(settings: ClusterSettings) -> ClusterSettingsShape:
+    return ClusterSettingsShape(settings.env, time_or_null(settings.since), settings.by)

@@ -6,10 +6,11 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 from urllib.parse import unquote
 
 from aiohttp import web
+from msgspec.structs import asdict
 
 from dkronpy.api.access import Visibility, needs
 from dkronpy.api.activity import act_shape, sees_act
@@ -17,6 +18,7 @@ from dkronpy.api.answers import encode, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.job_json import JobJson
 from dkronpy.api.notifications import seen_part
+from dkronpy.api.overview import OverviewShape
 from dkronpy.api.shapes import execution_shape, triggered, without_output
 from dkronpy.api.streams import Stream, sent_event
 from dkronpy.catalog.job_names import is_of_deleted_job, job_name
@@ -106,7 +108,7 @@ class EventJson:
                 shape = execution_shape(new, None, with_output=False)
                 return encode(shape if version.output else without_output(shape))
             case "triggers":
-                return encode({"change": what, "job_name": change.name, **triggered(int(change.key))})
+                return encode({"change": what, "job_name": change.name, **asdict(triggered(int(change.key)))})
             case "backfills":
                 return encode({"change": what, "job_name": change.name})
             case "drains":
@@ -166,7 +168,7 @@ class Events:
     Past events are not sent again. An event's id is the store's revision. The first event of every connection is
     `ready`: a client that was disconnected must then read the current state."""
 
-    def __init__(self, context: Context, overview: Callable[[Visibility], Awaitable[dict[str, Any]]]) -> None:
+    def __init__(self, context: Context, overview: Callable[[Visibility], Awaitable[OverviewShape]]) -> None:
         self._context = context
         self._mirror = context.services.mirror
         self._json = EventJson(self._mirror, context.job_json)
@@ -232,7 +234,7 @@ class Events:
 
     async def _send_overview(self) -> None:
         """Send the overview whenever it changes. Runs until it is cancelled."""
-        last: dict[Visibility, dict[str, Any]] = {}
+        last: dict[Visibility, OverviewShape] = {}
         while True:
             for visibility, readers in self._overview_readers().items():
                 try:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import Callable, Sequence
-from typing import Any, Final
+from typing import Annotated, Any, Final
 
 import msgspec
 from aiohttp import web
@@ -81,6 +81,20 @@ _SORTS: Final[dict[str, Callable[[Execution], Any]]] = {
     "success": lambda e: e.success,
     "state": lambda e: e.state,
 }
+
+
+class DayShape(msgspec.Struct, frozen=True):
+    """The number of executions that ended on a day (UTC)."""
+
+    date: Annotated[str, msgspec.Meta(extra_json_schema={"format": "date"})]
+    success_count: int
+    failed_count: int
+
+
+class StatsShape(msgspec.Struct, frozen=True):
+    """The last days, oldest first."""
+
+    stats: list[DayShape]
 
 
 class ExecutionRoutes:
@@ -177,8 +191,7 @@ class ExecutionRoutes:
         today = rfc3339(self._context.services.now())[:10]
         jobs = self._context.visibility(request).names
         counts = await self._context.services.history.stats(days, today=today, jobs=jobs)
-        stats = [{"date": day.date, "success_count": day.success, "failed_count": day.failed} for day in counts]
-        return answer(request, {"stats": stats})
+        return answer(request, StatsShape([DayShape(day.date, day.success, day.failed) for day in counts]))
 
     async def _list(self, request: web.Request, job: str | None) -> web.Response:
         sort = _SORTS.get(request.query.get("_sort") or "id")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, Final
+from typing import Annotated, Any, Final
 
 import msgspec
 from aiohttp import web
@@ -15,7 +15,7 @@ from dkronpy.api.explain_records import Moment, Moments, by_run, due_time
 from dkronpy.api.explain_words import Told, Verdict, no_fire, no_job, of_run, paused, person, standing, tags_of
 from dkronpy.api.graph import counting
 from dkronpy.api.requests import integer, switch, time
-from dkronpy.api.shapes import ExecutionShape, execution_shape, time_or_null, without_output
+from dkronpy.api.shapes import ExecutionRecord, Timestamp, execution_shape, time_or_null, without_output
 from dkronpy.catalog.job_names import state_of
 from dkronpy.history.contract import Query
 from dkronpy.model.access import Need
@@ -47,36 +47,43 @@ _OVERLAPS: Final = {
     Concurrency.CANCEL_OTHER: "it will be terminated first",
     Concurrency.REPLACE: "it will be killed first",
 }
+_Verdict = Annotated[Verdict, msgspec.Meta(title="Verdict")]
 
 
-class FireShape(msgspec.Struct, frozen=True):
-    """A fire or run near the explained time, and what became of it. `state` is that of its executions: the worst one if
-    they differ, null if there are none. `at` is the time by which it can be explained."""
+class NearbyFireShape(msgspec.Struct, frozen=True):
+    """A fire or run near the explained time, and what became of it."""
 
-    at: str
-    verdict: Verdict
+    at: Timestamp
+    """The time by which it can be explained."""
+    verdict: _Verdict
     state: State | None
+    """The state of its executions, the worst one if they differ; null if there are none."""
     explanation: str
 
 
-class Explanation(msgspec.Struct, frozen=True):
-    """`fire_time` is the explained fire, and `state` that of its run, as in `FireShape`. `next` is the next fire after
-    `at`, according to the definition at that time. `before` has the fires and runs before it, newest first, and `after`
-    those that follow."""
+class ExplanationShape(msgspec.Struct, frozen=True):
+    """Why a job ran, did not run or will run at a time: as a code in `verdict`, and in words in `explanation`."""
 
     job: str
-    at: str
-    verdict: Verdict
+    at: Timestamp
+    verdict: _Verdict
     explanation: str
-    fire_time: str | None
-    next: str | None
+    """The verdict and its reasons in plain English."""
+    fire_time: Timestamp | None
+    """The explained fire."""
+    next: Timestamp | None
+    """The fire after `at`, by the definition of that time."""
     definition: dict[str, Any] | None
-    definition_since: str | None
+    """The job's definition at that time."""
+    definition_since: Timestamp | None
     definition_by: str | None
-    executions: list[ExecutionShape]
+    executions: list[ExecutionRecord]
     state: State | None
-    before: list[FireShape]
-    after: list[FireShape]
+    """The state of the run, the worst one if its executions differ; null if there is none."""
+    before: list[NearbyFireShape]
+    """The fires and runs before that time, newest first."""
+    after: list[NearbyFireShape]
+    """The fires and runs after that time, oldest first."""
 
 
 class ExplainRoutes:
@@ -118,7 +125,7 @@ class ExplainRoutes:
         shapes = [execution_shape(execution, None, with_output=False) for execution in found.executions]
         return answer(
             request,
-            Explanation(
+            ExplanationShape(
                 job=name,
                 at=rfc3339(at),
                 verdict=told.verdict,
@@ -165,11 +172,11 @@ class ExplainRoutes:
 
     # ---- fires around the explained one
 
-    async def _before(self, name: str, found: Moment, count: int, now: int, show: Clock) -> list[FireShape]:
+    async def _before(self, name: str, found: Moment, count: int, now: int, show: Clock) -> list[NearbyFireShape]:
         """Return the last `count` fires and runs before that time, newest first."""
         page, _ = await self._context.executions.page(Query(job=name, until=found.start - 1), limit=_LOOKED_AT)
         runs = by_run(page)
-        shapes: list[FireShape] = []
+        shapes: list[NearbyFireShape] = []
         if found.job is not None and found.schedule is not None:
             newest = max([found.job.since, *(max(one.group, one.last) for run in runs[:1] for one in run)])
             fire = last_fire(found.job, found.schedule, newest, found.start)
@@ -178,7 +185,7 @@ class ExplainRoutes:
                 fire = last_fire(found.job, found.schedule, newest, fire)
         return [*shapes, *(self._with_record(run, found.job, show) for run in runs)][:count]
 
-    async def _after(self, job: Job, found: Moment, count: int, now: int, show: Clock) -> list[FireShape]:
+    async def _after(self, job: Job, found: Moment, count: int, now: int, show: Clock) -> list[NearbyFireShape]:
         """Return the next `count` fires and runs after that time. `job` is the present definition."""
         runs: list[list[Execution]] = []
         end = found.end
@@ -193,16 +200,16 @@ class ExplainRoutes:
             last = fire
         return shapes
 
-    def _with_record(self, run: Sequence[Execution], job: Job | None, show: Clock) -> FireShape:
+    def _with_record(self, run: Sequence[Execution], job: Job | None, show: Clock) -> NearbyFireShape:
         first = run[0]
         told = of_run(run, job, self._pause, show)
         # a backfilled fire belongs to the past, but its run is listed at the time of the backfill
         at = first.group if first.trigger is Trigger.BACKFILL else due_time(first)
-        return FireShape(rfc3339(at), told.verdict, _state(run), told.words)
+        return NearbyFireShape(rfc3339(at), told.verdict, _state(run), told.words)
 
-    def _without_record(self, job: Job, fire: int, now: int, show: Clock) -> FireShape:
+    def _without_record(self, job: Job, fire: int, now: int, show: Clock) -> NearbyFireShape:
         told = self._to_come(job, fire, show) if fire > now else self._unrecorded(job, fire)
-        return FireShape(rfc3339(fire), told.verdict, None, told.words)
+        return NearbyFireShape(rfc3339(fire), told.verdict, None, told.words)
 
     # ---- fires without a record
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
+import msgspec
 from aiohttp import web
 
 from dkronpy.api.access import by, needs
@@ -23,6 +24,13 @@ from dkronpy.model.requests import RunSpec, is_run_id
 
 MAX_OUTPUT: Final = 16 << 20
 """The most bytes of output in one request."""
+
+
+class RecordedShape(msgspec.Struct, frozen=True):
+    """The execution as which a reported run is stored."""
+
+    job_name: str
+    execution: str
 
 
 class RecordRoutes:
@@ -56,7 +64,7 @@ class RecordRoutes:
 
 def _stored(request: web.Request, key: Key) -> web.Response:
     job, group, attempt, node = key
-    return answer(request, {"job_name": job, "execution": execution_id(group, attempt, node)})
+    return answer(request, RecordedShape(job, execution_id(group, attempt, node)))
 
 
 def _named(request: web.Request) -> tuple[str, str]:
@@ -78,6 +86,16 @@ MAX_PING_OUTPUT: Final = 100_000
 """How many bytes of a request's body are kept."""
 _RUN: Final = re.compile(r"[A-Za-z0-9-]{0,59}")
 _PRIVATE: Final = {"Cache-Control": "no-store"}
+
+
+class PingUrlShape(msgspec.Struct, frozen=True):
+    """Where hosts report the runs of a job."""
+
+    job_name: str
+    path: str
+    """The path on every server."""
+    url: str
+    """The whole URL; empty if the server has no `public-url`."""
 
 
 class PingRoutes:
@@ -112,7 +130,7 @@ class PingRoutes:
         name = request.match_info["job"]
         path = f"/v1/ping/{await self._pings.key(name, by=by(request), renew=renew)}"
         public = self._settings().public_url
-        return answer(request, {"job_name": name, "path": path, "url": public and public + path}, headers=_PRIVATE)
+        return answer(request, PingUrlShape(name, path, public and public + path), headers=_PRIVATE)
 
     @needs(Need.NOTHING)
     async def ping(self, request: web.Request) -> web.Response:

@@ -124,12 +124,14 @@ def _has_entry(table: str, key: str, value: str) -> _Test:
 
 
 class FolderShape(msgspec.Struct, frozen=True, gc=False):
-    """A folder, the number of its jobs, and how many of those are in an outage. The jobs that are in no folder have the
-    name ""."""
+    """Jobs that have something in common."""
 
     name: str
+    """Empty for the jobs that are in no folder."""
     jobs: int
+    """The number of its jobs."""
     broken: int
+    """How many of them have failed, or did not run, and have not worked since."""
 
 
 class FolderRoutes:

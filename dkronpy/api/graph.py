@@ -8,42 +8,53 @@ from typing import Final
 
 import msgspec
 from aiohttp import web
+from msgspec import UNSET, UnsetType
 
 from dkronpy.api.access import Visibility, needs
 from dkronpy.api.answers import answer
 from dkronpy.api.context import Context
-from dkronpy.api.shapes import ParentRunShape, parent_runs
+from dkronpy.api.shapes import CheckResult, ParentRunShape, parent_runs
 from dkronpy.catalog.job_names import open_runs, state_of
 from dkronpy.model.access import Need
-from dkronpy.model.dependency import Dependency, Outcome
+from dkronpy.model.dependency import Dependency, Outcome, Require
 from dkronpy.model.execution import ParentRun
-from dkronpy.model.job import Job, JobState
+from dkronpy.model.job import Job, JobState, JobStatus
 from dkronpy.model.units import format_duration
 
 _OUTCOMES: Final = {Outcome.SUCCESS: "success", Outcome.FAILURE: "failure", Outcome.COMPLETION: "run"}
 
 
-class ParentShape(msgspec.Struct, frozen=True):
-    """A parent and its required outcome. `exists` is false if the job has been deleted. `met` lists its runs that count
-    and wait for other parents."""
+class GraphParentShape(msgspec.Struct, frozen=True):
+    """A parent and its required outcome."""
 
     job: str
-    on: str
+    on: Outcome
     exists: bool
+    """False if the job has been deleted."""
     met: list[ParentRunShape]
+    """Runs that wait for the other parents."""
 
 
-class NodeShape(msgspec.Struct, frozen=True):
-    """A job in the graph. `require` and `window` are null if it has no parents."""
+class GraphJobShape(msgspec.Struct, frozen=True):
+    """A job that has parents or dependents. `require` and `window` are null if it has no parents."""
 
     name: str
-    status: str
+    status: JobStatus
     disabled: bool
     running: int
-    parents: list[ParentShape]
-    require: str | None
+    """Executions that have not ended."""
+    parents: list[GraphParentShape]
+    require: Require | None
     window: str | None
     children: list[str]
+    check: CheckResult | UnsetType = UNSET
+    """Not sent: the job itself has it."""
+
+
+class GraphShape(msgspec.Struct, frozen=True):
+    """Jobs that run after each other, sorted by name."""
+
+    jobs: list[GraphJobShape]
 
 
 class GraphRoutes:
@@ -63,7 +74,7 @@ class GraphRoutes:
             for name, held in visibility.jobs.items()
             if held.value.dependency is not None or self._children(name, visibility)
         )
-        return answer(request, {"jobs": self._nodes(found, visibility)})
+        return answer(request, self._graph(found, visibility))
 
     @needs(Need.VIEW)
     async def around(self, request: web.Request) -> web.Response:
@@ -74,34 +85,34 @@ class GraphRoutes:
         jobs = visibility.jobs
         above = _reached(name, lambda job: jobs[job].value.parents if job in jobs else ())
         below = _reached(name, lambda job: self._children(job, visibility))
-        return answer(request, {"jobs": self._nodes((job for job in above | below if job in jobs), visibility)})
+        return answer(request, self._graph((job for job in above | below if job in jobs), visibility))
 
     def _children(self, name: str, visibility: Visibility) -> set[str]:
         """Return the job's dependents that the caller may see."""
         return self._mirror.dependents.get(name, set()) - visibility.hidden_dependents(name)
 
-    def _nodes(self, names: Iterable[str], visibility: Visibility) -> list[NodeShape]:
+    def _graph(self, names: Iterable[str], visibility: Visibility) -> GraphShape:
         now = self._context.services.now()
-        return [self._node(self._mirror.jobs[name].value, now, visibility) for name in sorted(names)]
+        return GraphShape([self._node(self._mirror.jobs[name].value, now, visibility) for name in sorted(names)])
 
-    def _node(self, job: Job, now: int, visibility: Visibility) -> NodeShape:
+    def _node(self, job: Job, now: int, visibility: Visibility) -> GraphJobShape:
         mirror, dependency, state = self._mirror, job.dependency, state_of(self._mirror, job.name)
         parents = () if dependency is None else dependency.parents
-        return NodeShape(
+        return GraphJobShape(
             name=job.name,
-            status=state.status.value,
+            status=state.status,
             disabled=job.disabled,
             running=sum(1 for _ in open_runs(mirror, job.name)),
             parents=[
-                ParentShape(
+                GraphParentShape(
                     parent.job,
-                    parent.on.value,
+                    parent.on,
                     parent.job in mirror.jobs,
                     parent_runs(run for run in counting(job, state, now) if run.job == parent.job),
                 )
                 for parent in parents
             ],
-            require=None if dependency is None else dependency.require.value,
+            require=None if dependency is None else dependency.require,
             window=None if dependency is None else format_duration(dependency.window),
             children=sorted(self._children(job.name, visibility)),
         )

@@ -11,7 +11,7 @@ from dkronpy.api.access import Visibility, by, needs
 from dkronpy.api.answers import Problem, answer, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.requests import json_object, present
-from dkronpy.api.shapes import time_or_null
+from dkronpy.api.shapes import Int64, RunId, Timestamp, time_or_null
 from dkronpy.model.access import Need
 from dkronpy.model.execution import Execution
 from dkronpy.model.fields import MAX_TEXT, check_group_name
@@ -23,31 +23,37 @@ MAX_PLACES: Final = 100_000
 _UNDEFINED: Final = ConcurrencyGroup()
 
 
-class HolderShape(msgspec.Struct, frozen=True):
-    """A run that holds a place or waits for one; `since` is when it was decided."""
+class GroupUseShape(msgspec.Struct, frozen=True):
+    """A run that holds a place or waits for one."""
 
     job: str
-    group: int
-    run_id: str
-    since: str | None
+    group: Int64
+    run_id: RunId
+    since: Timestamp | None
+    """When it was decided."""
 
 
-class GroupShape(msgspec.Struct, frozen=True):
-    """A concurrency group. `defined` is false if jobs name the group but it has no definition. The counts include the
-    runs of jobs that the caller may not see; the lists don't."""
+class ConcurrencyGroupShape(msgspec.Struct, frozen=True):
+    """A concurrency group. Its lists only have the runs of jobs that your roles show."""
 
     name: str
     max: int
+    """How many runs may be in flight at once."""
     description: str
     defined: bool
-    updated_at: str | None
+    """False if jobs name the group but it has no definition. It then allows one run."""
+    updated_at: Timestamp | None
     updated_by: str
     source: str
+    """The directory on the servers that defines it. Only its files can change it. Empty: none."""
     removed_from: str
-    running: list[HolderShape]
-    waiting: list[HolderShape]
+    """The directory on the servers from which it was removed, at `updated_at`. Empty: none."""
+    running: list[GroupUseShape]
+    waiting: list[GroupUseShape]
     running_count: int
+    """How many runs hold a place, including those of jobs that your roles don't show."""
     waiting_count: int
+    """How many runs wait for a place, including those of jobs that your roles don't show."""
 
 
 class GroupRoutes:
@@ -126,11 +132,11 @@ class GroupRoutes:
         visibility: Visibility,
         held: dict[str, dict[tuple[str, int], Execution]],
         waiting: dict[str, dict[tuple[str, int], Execution]],
-    ) -> GroupShape:
+    ) -> ConcurrencyGroupShape:
         found = self._mirror.concurrency_groups.get(name)
         group = _UNDEFINED if found is None else found.value
         running, queued = held.get(name, {}), waiting.get(name, {})
-        return GroupShape(
+        return ConcurrencyGroupShape(
             name=name,
             max=group.max,
             description=group.description,
@@ -146,10 +152,10 @@ class GroupRoutes:
         )
 
 
-def _holders(found: dict[tuple[str, int], Execution], visibility: Visibility) -> list[HolderShape]:
+def _holders(found: dict[tuple[str, int], Execution], visibility: Visibility) -> list[GroupUseShape]:
     oldest_first = sorted(found.items(), key=lambda item: item[1].decided)
     return [
-        HolderShape(job, run, str(run), time_or_null(execution.decided))
+        GroupUseShape(job, run, str(run), time_or_null(execution.decided))
         for (job, run), execution in oldest_first
         if visibility.unlimited or job in visibility.jobs
     ]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 from aiohttp import web
@@ -12,12 +12,12 @@ from dkronpy.api.access import needs
 from dkronpy.api.answers import answer, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.requests import integer
-from dkronpy.api.shapes import seconds_or_null, time_or_null
+from dkronpy.api.shapes import ExecutionState, Int64, Timestamp, seconds_or_null, time_or_null
 from dkronpy.catalog.job_names import job_name
 from dkronpy.history.contract import Query
 from dkronpy.leader.upkeep import retention_of
 from dkronpy.model.access import Need
-from dkronpy.model.execution import Execution, State, execution_id
+from dkronpy.model.execution import Execution, execution_id
 from dkronpy.model.retention import MOST_RUNS, NO_LIMIT
 
 # ---- Compact lists of executions for charts: the latest of several jobs, and the history of one job.
@@ -31,12 +31,32 @@ _MS: Final = 1_000_000
 
 
 class TickShape(msgspec.Struct, frozen=True, gc=False):
-    """An execution as a mark in a chart. `seconds` is its duration, or null if it did not run or has not ended."""
+    """An execution as a mark in a chart."""
 
     id: str
-    state: State
-    at: str | None
+    state: ExecutionState
+    at: Timestamp | None
+    """When it started, or should have."""
     seconds: float | None
+    """How long it ran; null if it did not run, or still does."""
+
+
+class HistoryColumnsShape(msgspec.Struct, frozen=True):
+    """A job's executions as columns. Times are in ms since 1970; null means never."""
+
+    more: bool
+    """Whether there are more."""
+    id: list[str]
+    state: list[ExecutionState]
+    attempt: list[int]
+    count: list[int]
+    fire: list[Int64 | None]
+    decided: list[Int64 | None]
+    started: list[Int64 | None]
+    finished: list[Int64 | None]
+    start_delay: list[Int64 | None]
+    """How long after it was due each run started, in ms. Null for retries and for runs that the schedule did not
+    start."""
 
 
 class HistoryRoutes:
@@ -93,20 +113,19 @@ def _tick(execution: Execution) -> TickShape:
     )
 
 
-def _columns(found: list[Execution], *, more: bool) -> dict[str, Any]:
-    """Return the executions as columns. Times are in ms since 1970; null means never."""
-    return {
-        "more": more,
-        "id": [execution_id(e.group, e.attempt, e.node) for e in found],
-        "state": [e.state for e in found],
-        "attempt": [e.attempt for e in found],
-        "count": [e.count for e in found],
-        "fire": [_ms(e.fire or e.group) for e in found],
-        "decided": [_ms(e.decided) for e in found],
-        "started": [_ms(e.started) for e in found],
-        "finished": [_ms(e.finished) for e in found],
-        "start_delay": [None if e.start_delay is None else e.start_delay // _MS for e in found],
-    }
+def _columns(executions: list[Execution], *, more: bool) -> HistoryColumnsShape:
+    return HistoryColumnsShape(
+        more=more,
+        id=[execution_id(e.group, e.attempt, e.node) for e in executions],
+        state=[e.state for e in executions],
+        attempt=[e.attempt for e in executions],
+        count=[e.count for e in executions],
+        fire=[_ms(e.fire or e.group) for e in executions],
+        decided=[_ms(e.decided) for e in executions],
+        started=[_ms(e.started) for e in executions],
+        finished=[_ms(e.finished) for e in executions],
+        start_delay=[None if e.start_delay is None else e.start_delay // _MS for e in executions],
+    )
 
 
 def _ms(ns: int | None) -> int | None:
@@ -117,17 +136,24 @@ def _ms(ns: int | None) -> int | None:
 
 
 class RetentionShape(msgspec.Struct, frozen=True):
-    """The servers' settings, and the fixed limits of the history itself. Ages are in seconds, sizes in bytes.
-    Null means no limit."""
+    """How much the history keeps of each job. `null` means no limit."""
 
     count: int | None
+    """Runs, and as many skipped or missed fires."""
     age: float | None
+    """In seconds, from the end of a run."""
     size: int | None
+    """Bytes of output of all runs together."""
     failed_count: int | None
+    """Failed runs; `null` if `count` applies to them."""
     failed_age: float | None
+    """In seconds, for failed runs; `null` if `age` applies to them."""
     output: int | None
+    """Bytes of each run's output, from its end."""
     max_runs: int | None
+    """The most runs of a job that the history inside a store keeps, whatever the other limits are."""
     max_output: int | None
+    """The most bytes of an output that the history inside a store keeps, whatever the other limits are."""
 
 
 class RetentionRoutes:

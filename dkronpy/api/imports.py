@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Sequence
-from typing import Any, Final, cast
+from typing import Annotated, Any, Final, cast
 
+import msgspec
 from aiohttp import BodyPartReader, web
 from aiohttp.http_exceptions import HttpProcessingError
 
@@ -143,6 +144,12 @@ COUNT_WAIT: Final = 30.0
 """How many seconds the leader has to count the executions."""
 
 
+class ImportedShape(msgspec.Struct, frozen=True):
+    """How many executions were stored."""
+
+    stored: Annotated[int, msgspec.Meta(ge=0)]
+
+
 class ImportRoutes:
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -178,7 +185,7 @@ class ImportRoutes:
                     "counted once",
                     headers={"Retry-After": "1"},
                 ) from None
-        return answer(request, {"stored": len(executions)})
+        return answer(request, ImportedShape(len(executions)))
 
     def _checked(self, data: Any, job: str) -> tuple[list[Execution], list[OutputChunk]]:
         if not isinstance(data, list):

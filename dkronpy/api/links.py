@@ -11,12 +11,13 @@ from urllib.parse import quote
 
 import msgspec
 from aiohttp import web
+from msgspec import UNSET, UnsetType
 
 from dkronpy.api.access import by, check_environment, needs
 from dkronpy.api.answers import Problem, answer
 from dkronpy.api.context import Context
 from dkronpy.api.requests import json_object
-from dkronpy.api.shapes import time_or_null, triggered
+from dkronpy.api.shapes import RunShape, Timestamp, time_or_null, triggered
 from dkronpy.catalog.links import LinkExpired, LinkNotFound
 from dkronpy.model.access import Need
 from dkronpy.model.credentials import Link
@@ -40,21 +41,32 @@ _PAGE: Final = """<!doctype html><meta charset="utf-8"><title>Run {job}</title>
 
 
 class LinkShape(msgspec.Struct, frozen=True):
-    """A link. `path` contains the secret, so only the response to its creation has it."""
+    """A signed link, which runs one job."""
 
     job_name: str
     id: str
-    created_at: str | None
+    created_at: Timestamp | None
     created_by: str
-    expires_at: str | None
+    expires_at: Timestamp | None
     once: bool
+    """It can be used only once."""
     uses: int
-    used_at: str | None
+    used_at: Timestamp | None
+    """When it was last used."""
     fault: str | None
+    """Why it can't be used any more."""
     type: str
     description: str
     env: dict[str, str]
-    path: str | msgspec.UnsetType = msgspec.UNSET
+    path: str | UnsetType = UNSET
+    """It contains the secret, so only the response to its creation has it."""
+
+
+class UsedLinkShape(msgspec.Struct, frozen=True):
+    """The run that a link has triggered."""
+
+    job_name: str
+    run: RunShape
 
 
 class LinkRoutes:
@@ -130,7 +142,7 @@ class LinkRoutes:
             raise _problem(error) from None
         id, _, _ = request.match_info["token"].partition(".")
         log.info("a signed link has triggered a run", extra={"job": name, "link": id, "group": group})
-        return answer(request, {"job_name": name, "run": triggered(group)}, headers=_PRIVATE)
+        return answer(request, UsedLinkShape(name, triggered(group)), headers=_PRIVATE)
 
     def _opened(self, name: str, request: web.Request) -> Link:
         try:
@@ -142,7 +154,7 @@ class LinkRoutes:
         found = sorted(self._links.of(job).items(), key=lambda item: (item[1].value.since, item[0]))
         return [self._shape(job, id, held.value) for id, held in found]
 
-    def _shape(self, job: str, id: str, link: Link, path: str | msgspec.UnsetType = msgspec.UNSET) -> LinkShape:
+    def _shape(self, job: str, id: str, link: Link, path: str | UnsetType = UNSET) -> LinkShape:
         return LinkShape(
             job_name=job,
             id=id,

@@ -5,9 +5,11 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Iterable, Sequence
-from typing import Any, Final
+from typing import Annotated, Final, Literal
 
+import msgspec
 from aiohttp import web
+from msgspec import UNSET, UnsetType
 from prometheus_client import CONTENT_TYPE_LATEST, generate_latest
 from prometheus_client.metrics_core import Metric
 from prometheus_client.registry import Collector
@@ -15,10 +17,11 @@ from prometheus_client.registry import Collector
 from dkronpy.api.access import needs
 from dkronpy.api.answers import answer
 from dkronpy.api.context import Context
-from dkronpy.api.shapes import time_or_null
+from dkronpy.api.shapes import Availability, Timestamp
 from dkronpy.history.contract import History, HistoryError
 from dkronpy.metrics import Metrics
 from dkronpy.model.access import Need
+from dkronpy.model.times import rfc3339
 
 # ---- Checks whether the history is available. Only the leader writes to it, so the other servers need a check.
 
@@ -61,6 +64,46 @@ class HistoryCheck:
 
 # ---- /health, /readiness and /liveness: whether anything is wrong, whether to send requests, and whether to restart.
 
+_StaleSince = Annotated[
+    Timestamp,
+    msgspec.Meta(
+        title="StaleSince",
+        description="While the store is unavailable, the time when this server's copy of it was last up to date.",
+    ),
+]
+
+
+class HealthShape(msgspec.Struct, frozen=True):
+    """Whether this server has a problem that needs attention. Empty lists are left out."""
+
+    status: Literal["healthy", "unhealthy"]
+    leader: bool
+    """Whether this node is the leader."""
+    leader_name: str | None
+    store: Availability
+    stale_since: _StaleSince | UnsetType
+    issues: list[str] | UnsetType
+    warnings: list[str] | UnsetType
+    """Faults that don't keep this server from working, or not yet."""
+    alarms: list[str] | UnsetType
+    """The names of the cluster's open alarms. They don't change the status. `/v1/overview` has their texts."""
+    jobs_in_outage: int | UnsetType
+    """How many jobs have failed and not worked since, if there are any."""
+
+
+class ReadinessShape(msgspec.Struct, frozen=True):
+    """Whether this server takes requests."""
+
+    status: Literal["ready", "stopping"]
+    store: Availability
+    stale_since: _StaleSince | UnsetType
+
+
+class LivenessShape(msgspec.Struct, frozen=True):
+    """The server is running."""
+
+    status: Literal["alive"] = "alive"
+
 
 class HealthRoutes:
     def __init__(self, context: Context) -> None:
@@ -79,39 +122,36 @@ class HealthRoutes:
         """Return 503 while this server has a problem that needs attention. Alarms and outages don't change the status:
         otherwise a load balancer would take out every server."""
         issues = [*self._services.faults()]
-        body: dict[str, Any] = {
-            "status": "unhealthy" if issues else "healthy",
-            "leader": self._cluster.leading(),
-            "leader_name": self._cluster.leader(),
-            **self._store(),
-        }
-        if issues:
-            body["issues"] = issues
-        if warnings := [*self._services.warnings()]:
-            body["warnings"] = warnings
-        mirror = self._services.mirror
-        if alarms := [*mirror.open_alarms]:  # only names: texts may contain those of jobs, and this needs no token
-            body["alarms"] = alarms
-        if mirror.outages:
-            body["jobs_in_outage"] = len(mirror.outages)
+        mirror, (store, stale_since) = self._services.mirror, self._store()
+        body = HealthShape(
+            status="unhealthy" if issues else "healthy",
+            leader=self._cluster.leading(),
+            leader_name=self._cluster.leader(),
+            store=store,
+            stale_since=stale_since,
+            issues=issues or UNSET,
+            warnings=[*self._services.warnings()] or UNSET,
+            alarms=[*mirror.open_alarms] or UNSET,  # their texts may name jobs, and this needs no token
+            jobs_in_outage=len(mirror.outages) or UNSET,
+        )
         return answer(request, body, status=503 if issues else 200)
 
     @needs(Need.NOTHING)
     async def readiness(self, request: web.Request) -> web.Response:
         """Return 503 once the server is stopping. While the store is unavailable, the server still handles reads."""
         stops = self._cluster.stopping()
-        body = {"status": "stopping" if stops else "ready", **self._store()}
+        body = ReadinessShape("stopping" if stops else "ready", *self._store())
         return answer(request, body, status=503 if stops else 200)
 
     @needs(Need.NOTHING)
     async def liveness(self, request: web.Request) -> web.Response:
         """Return 200. A server whose event loop hangs can't respond, and one that loses an essential part exits by
         itself."""
-        return answer(request, {"status": "alive"})
+        return answer(request, LivenessShape())
 
-    def _store(self) -> dict[str, Any]:
+    def _store(self) -> tuple[Availability, str | UnsetType]:
         since = self._services.stale_since()
-        return {"store": "ok"} if since is None else {"store": "unavailable", "stale_since": time_or_null(since)}
+        return ("ok", UNSET) if since is None else ("unavailable", rfc3339(since))
 
 
 # ---- GET /metrics: the metrics in Prometheus' text format.

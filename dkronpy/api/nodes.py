@@ -3,23 +3,24 @@
 from __future__ import annotations
 
 from collections import Counter
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 from aiohttp import web
+from msgspec.structs import asdict
 
 from dkronpy.api.access import Visibility, needs
 from dkronpy.api.answers import Problem, answer
 from dkronpy.api.context import Context
 from dkronpy.api.job_json import unhurried
 from dkronpy.api.requests import integer, tags
-from dkronpy.api.shapes import DrainShape, time_or_null
+from dkronpy.api.shapes import DrainShape, StatusText, Timestamp, drain_shape, time_or_null
 from dkronpy.config.keys import suggestion
 from dkronpy.model.access import Need
 from dkronpy.model.execution import State
 from dkronpy.model.executors import known
 from dkronpy.model.member import Member
-from dkronpy.model.options import Description
+from dkronpy.model.options import Description, OptionType
 from dkronpy.model.records import SourceReport, SourceState
 from dkronpy.planning.targeting import able, matching
 
@@ -29,18 +30,28 @@ MAX_NAMES: Final = 1000
 
 
 class NodeShape(msgspec.Struct, frozen=True, gc=False):
-    """A node. `running` counts its running executions, `ordered` those that have been ordered but have not started."""
+    """A node, and the number of its executions."""
 
     name: str
     address: str
-    status: str
+    """Its gossip address."""
+    status: StatusText
     server: bool
     leader: bool
     version: str
     tags: dict[str, str]
     drained: DrainShape | None
     running: int
+    """Executions that run on it."""
     ordered: int
+    """Executions that were ordered and have not started."""
+
+
+class NodeWithJobsShape(NodeShape, frozen=True, gc=False):
+    """A node, and the jobs that can run on it."""
+
+    jobs: list[str]
+    jobs_total: int
 
 
 class NodeRoutes:
@@ -79,8 +90,8 @@ class NodeRoutes:
             async for held in unhurried(self._context.jobs(request))
             if matching(held.value.tags, able(held.value, there))
         ]
-        body: dict[str, Any] = msgspec.to_builtins(self._shapes(found, self._context.visibility(request))[0])
-        return answer(request, {**body, "jobs": fitting[:limit], "jobs_total": len(fitting)})
+        (node,) = self._shapes(found, self._context.visibility(request))
+        return answer(request, NodeWithJobsShape(**asdict(node), jobs=fitting[:limit], jobs_total=len(fitting)))
 
     def _open(self, members: list[Member]) -> list[Member]:
         """Return the members that are not drained."""
@@ -105,9 +116,7 @@ class NodeRoutes:
                 leader=member.name == leader,
                 version=member.tags.get("version", ""),
                 tags=member.tags,
-                drained=None
-                if (drain := self._mirror.drains.get(member.name)) is None
-                else DrainShape(time_or_null(drain.value.since), drain.value.by),
+                drained=drain_shape(self._mirror.drains.get(member.name)),
                 running=running[member.name],
                 ordered=ordered[member.name],
             )
@@ -116,6 +125,44 @@ class NodeRoutes:
 
 
 # ---- /v1/executors: what jobs can run, with the options of each, and where.
+
+
+class ExecutorOptionShape(msgspec.Struct, frozen=True):
+    """What a job can have in `executor_config`, or a channel in `notifier_config`, where the value is a text."""
+
+    name: str
+    type: OptionType
+    """What the text means. Of `list` and `map` it is JSON, or values separated by commas; of `command` it is JSON, or
+    words as in a shell. Only notifiers have a `secret`."""
+    description: str
+    required: bool
+    default: str
+    """The text that means the same as none."""
+    choices: tuple[str, ...]
+    """The only possible values. Empty means any."""
+
+
+class NotifierShape(msgspec.Struct, frozen=True):
+    """How a package sends notifications."""
+
+    name: str
+    description: str
+    options: list[ExecutorOptionShape]
+    package: str
+    """The package that it belongs to, with its version; empty if it comes with dkronpy."""
+
+
+class ExecutorShape(NotifierShape, frozen=True):
+    """What jobs can run."""
+
+    nodes: list[str]
+    """The nodes that can run it now."""
+
+
+def plugin_shape(plugin: Description) -> NotifierShape:
+    """Return what notifiers and executors both show."""
+    options = [ExecutorOptionShape(**asdict(option)) for option in plugin.options]
+    return NotifierShape(plugin.name, plugin.description, options, plugin.package)
 
 
 class ExecutorRoutes:
@@ -141,21 +188,27 @@ class ExecutorRoutes:
             raise Problem(404, f"there is no executor {name[:80]!r}{meant}: GET /v1/executors lists them")
         return answer(request, self._shape(description))
 
-    def _shape(self, executor: Description) -> dict[str, Any]:
+    def _shape(self, executor: Description) -> ExecutorShape:
         nodes = [node.name for node in self._cluster.members() if node.alive and node.can_run(executor.name)]
-        return {**executor.shown(), "nodes": sorted(nodes)}
+        return ExecutorShape(**asdict(plugin_shape(executor)), nodes=sorted(nodes))
 
 
 # ---- /v1/sources: this server's job directory and its state.
 
 
 class SourceShape(msgspec.Struct, frozen=True):
+    """A server's job directory and its state."""
+
     directory: str
     state: SourceState
-    looked_at: str | None
+    """`applied`: the cluster's jobs match it, except for `problems`. `refused`: it is invalid, so the earlier jobs
+    stay. `outdated`: another server has a newer version. `pending`: it can't be written to the store yet."""
+    looked_at: Timestamp | None
     digest: str
+    """Identifies the content of all files."""
     files: tuple[str, ...]
     jobs: tuple[str, ...]
+    """The jobs that it defines."""
     problems: tuple[str, ...]
     warnings: tuple[str, ...]
 

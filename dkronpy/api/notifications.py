@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Final, NamedTuple
+from typing import Annotated, Final, Literal, NamedTuple
 
 import msgspec
 from aiohttp import web
@@ -14,13 +14,14 @@ from dkronpy.api.channels import channel_fault
 from dkronpy.api.context import Context
 from dkronpy.api.definitions import name_in
 from dkronpy.api.requests import integer, json_object, time
-from dkronpy.api.shapes import time_or_null
+from dkronpy.api.shapes import Int64, Timestamp, one_of, time_or_null
 from dkronpy.catalog.job_names import find_job, job_name
 from dkronpy.model.access import Need
-from dkronpy.model.channel import Channel, ChannelRecord
+from dkronpy.model.channel import KINDS, Channel, ChannelRecord
 from dkronpy.model.fields import validated
 from dkronpy.model.job import Job
 from dkronpy.model.notification import OWNER, Event, Notification, Problem, Subject
+from dkronpy.model.times import rfc3339
 from dkronpy.notify.facts import Facts, JobFacts
 from dkronpy.notify.http import NotSent
 from dkronpy.notify.mail import addresses, server_of
@@ -31,42 +32,56 @@ from dkronpy.reports.receivers import CRONITOR, MAIL, WEB_HOOK, told_at_end
 # ---- /v1/notifications: what was sent to the channels, and what is still on its way.
 
 DEFAULT: Final = 100
+_Reported = Annotated[Problem, one_of(*(problem for problem in Problem if problem is not Problem.TEST))]
+_Delivery = Literal["waiting", "held", "sent", "failed"]
 
 
 class SubjectShape(msgspec.Struct, frozen=True):
-    """What a notification says about one job, or about an alarm. `group` is the run that failed first, and `last_group`
-    the one that failed last. `run_id` and `last_run_id` have them as text."""
+    """What a notification says about one job, or about an alarm."""
 
     name: str
-    problem: Problem
-    since: str | None
-    ended_at: str | None
+    """A job, or an alarm if the problem is `fault`."""
+    problem: _Reported
+    since: Timestamp
+    ended_at: Timestamp | None
     count: int
-    group: int
+    """The number of runs that failed."""
+    group: Int64
+    """The run that failed first."""
     run_id: str
-    last_group: int
+    """The same as text; empty for an alarm."""
+    last_group: Int64
+    """The run that failed last."""
     last_run_id: str
+    """The same as text; empty for an alarm."""
     node: str
+    """The node that is away, if that is the reason."""
     detail: str
 
 
 class NotificationShape(msgspec.Struct, frozen=True):
-    """`state` is `waiting`, `held` (until `next_attempt_at`, because the channel is quiet or at its limit), `sent` or
-    `failed`."""
+    """A message to one channel."""
 
     id: str
+    """The same in each attempt to send it."""
     channel: str
     address: str
-    made_at: str | None
-    state: str
-    ended_at: str | None
+    """The receiver, if the channel is `owner`."""
+    made_at: Timestamp
+    state: _Delivery
+    """`held`: the channel is quiet, or has reached its limit. `failed`: it was given up."""
+    ended_at: Timestamp | None
+    """When it was sent or given up."""
     attempts: int
-    next_attempt_at: str | None
+    next_attempt_at: Timestamp | None
     error: str
+    """Why the last attempt failed."""
     title: str
     reminder: bool
+    """Whether its problems have been reported before."""
     subjects: list[SubjectShape]
     more: int
+    """How many further jobs it is about."""
 
 
 class NotificationRoutes:
@@ -116,7 +131,7 @@ def _shape(id: str, notification: Notification, now: int) -> NotificationShape:
         id=id,
         channel=notification.channel,
         address=notification.address,
-        made_at=time_or_null(notification.made),
+        made_at=rfc3339(notification.made),
         state=_state(notification, now),
         ended_at=time_or_null(notification.ended),
         attempts=notification.attempts,
@@ -129,7 +144,7 @@ def _shape(id: str, notification: Notification, now: int) -> NotificationShape:
     )
 
 
-def _state(notification: Notification, now: int) -> str:
+def _state(notification: Notification, now: int) -> _Delivery:
     if notification.ended:
         return "sent" if notification.sent else "failed"
     return "held" if not notification.attempts and notification.not_before > now else "waiting"
@@ -140,7 +155,7 @@ def _subject(subject: Subject) -> SubjectShape:
     return SubjectShape(
         name=subject.name,
         problem=outage.problem,
-        since=time_or_null(outage.since),
+        since=rfc3339(outage.since),
         ended_at=time_or_null(outage.ended),
         count=outage.count,
         group=outage.group,
@@ -165,24 +180,30 @@ _EVENTS: Final = {
     Event.UNUSUAL: "when a run looks unusual",
 }
 _REPORTS: Final = {MAIL: "the owner by mail", WEB_HOOK: "a web hook", CRONITOR: "Cronitor"}
+_Chooser = Literal["job", "rule", "default"]
 
 
 class RecipientShape(msgspec.Struct, frozen=True):
-    """A channel, or `owner`. `fault` says why it can't be used."""
+    """A channel that is told about a job, or its owner."""
 
     channel: str
-    type: str
+    """The name of a channel, or `owner`."""
+    type: Annotated[str, one_of(*KINDS)]
     target: str
     fault: str
+    """Why the channel can't be used; else empty."""
 
 
 class RecipientsShape(msgspec.Struct, frozen=True):
-    """`chosen_by` is `job`, `rule` or `default`. `reports` names what the servers' settings send after every run."""
+    """Who is told about a job."""
 
     description: str
-    chosen_by: str
+    """In words, such as `ops and the owner, when it fails and when it works again`."""
+    chosen_by: _Chooser
+    """What chose the channels: the job's `notify.to`, a rule of a channel, or `default`."""
     recipients: list[RecipientShape]
-    reports: list[str]
+    reports: list[Annotated[str, one_of(*_REPORTS)]]
+    """What the servers' settings send after every run."""
 
 
 class _Channels(NamedTuple):
@@ -267,7 +288,7 @@ class RecipientRoutes:
         return ""
 
 
-def _chosen_by(job: Job, channels: Mapping[str, Channel]) -> str:
+def _chosen_by(job: Job, channels: Mapping[str, Channel]) -> _Chooser:
     if job.notify.to is not None:
         return "job"
     return "rule" if any(selects(rule, job) for channel in channels.values() for rule in channel.rules) else "default"

@@ -4,26 +4,38 @@ from __future__ import annotations
 
 import asyncio
 import heapq
-from typing import Any, Final
+from collections import Counter
+from typing import Annotated, Final
 
 import msgspec
 from aiohttp import web
+from msgspec import UNSET, UnsetType
 
 from dkronpy import __version__
 from dkronpy.api.access import PerVisibility, Visibility, needs
 from dkronpy.api.answers import answer
-from dkronpy.api.cluster import pause_shape
 from dkronpy.api.context import Context
 from dkronpy.api.last_day import LastDay, Minute
 from dkronpy.api.monitoring import HistoryCheck
 from dkronpy.api.schedules import NextFires
-from dkronpy.api.shapes import seconds_or_null, time_or_null
+from dkronpy.api.shapes import (
+    Availability,
+    CheckResult,
+    ExecutionState,
+    PauseShape,
+    Timestamp,
+    one_of,
+    pause_shape,
+    seconds_or_null,
+    time_or_null,
+)
 from dkronpy.catalog.job_names import state_of
 from dkronpy.model.access import Need
 from dkronpy.model.execution import Execution, State, execution_id
 from dkronpy.model.job import JobStatus
 from dkronpy.model.member import MemberStatus
 from dkronpy.model.notification import Alarm, Problem
+from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND
 from dkronpy.planning.counters import usual_duration
 
@@ -31,43 +43,155 @@ SHOWN_MINUTES: Final = 60
 SHOWN_RUNS: Final = 20
 SHOWN_OUTAGES: Final = 20
 _MINUTE: Final = 60 * SECOND
+_JobProblem = Annotated[Problem, one_of(*(each for each in Problem if each not in (Problem.FAULT, Problem.TEST)))]
 
 
-class RunShape(msgspec.Struct, frozen=True, gc=False):
+class RunInShortShape(msgspec.Struct, frozen=True, gc=False):
     """A summary of an execution."""
 
     id: str
     job_name: str
-    state: State
+    state: ExecutionState
     reason: str
     trigger: str
     node_name: str
     attempt: int
-    fire_time: str | None
-    decided_at: str | None
-    started_at: str | None
-    finished_at: str | None
+    fire_time: Timestamp | None
+    decided_at: Timestamp | None
+    started_at: Timestamp | None
+    finished_at: Timestamp | None
     exit_code: int | None
     error: str
-    check: str
+    """At most its first 500 characters."""
+    check: CheckResult
     count: int
-    usual_seconds: float | msgspec.UnsetType | None
-    """How long a successful run of the job usually takes. Only for those in flight."""
+    usual_seconds: float | UnsetType | None
+    """How long a successful run of the job usually takes. Only in `runs`."""
 
 
 class OutageShape(msgspec.Struct, frozen=True, gc=False):
-    """A job that does not work. `node` is away, if that is the reason."""
+    """A job that does not work."""
 
     job: str
-    problem: Problem
-    since: str | None
+    problem: _JobProblem
+    since: Timestamp
     count: int
+    """The number of runs that failed."""
     node: str
+    """The node that is away, if that is the reason."""
     detail: str
 
 
-def run_shape(execution: Execution, usual_seconds: float | msgspec.UnsetType | None = msgspec.UNSET) -> RunShape:
-    return RunShape(
+class AlarmShape(msgspec.Struct, frozen=True):
+    """A fault of the cluster."""
+
+    name: str
+    text: str
+    """What is wrong and what to do. Callers who see only some jobs get the first sentence."""
+    since: Timestamp
+    by: str
+    """The server that noticed it."""
+
+
+class MemberCountsShape(msgspec.Struct, frozen=True):
+    """The number of nodes. `servers` and `drained` only count those that are alive."""
+
+    alive: int
+    failed: int
+    left: int
+    servers: int
+    drained: int
+
+
+class JobCountsShape(msgspec.Struct, frozen=True):
+    """The number of jobs. `in_outage` counts the jobs that have failed, or did not run, and have not worked since."""
+
+    total: int
+    disabled: int
+    failing: int
+    in_outage: int
+
+
+class InFlightCountsShape(msgspec.Struct, frozen=True):
+    """The number of executions that have not ended, by state."""
+
+    running: int
+    dispatched: int
+    queued: int
+
+
+class DayCountsShape(msgspec.Struct, frozen=True):
+    """How many executions ended in the last day. Includes at most 10,000 from before this server started."""
+
+    success: int
+    failed: int
+    """Includes the killed ones."""
+    killed: int
+    skipped: int
+    missed: int
+
+
+class MinuteCountsShape(msgspec.Struct, frozen=True):
+    """The number of executions that ended in each of the last 60 minutes."""
+
+    start: Timestamp
+    success: list[int]
+    failed: list[int]
+    """Includes the killed ones."""
+    killed: list[int]
+    skipped: list[int]
+    missed: list[int]
+    late: list[float | None]
+    """The largest delay of a scheduled start, in seconds."""
+
+
+class UpcomingFireShape(msgspec.Struct, frozen=True, gc=False):
+    """A job's next fire."""
+
+    job: str
+    time: Timestamp
+
+
+class OverviewShape(msgspec.Struct, frozen=True):
+    """The cluster's health, running executions, the last day's problems, and upcoming fires."""
+
+    complete: bool
+    """False only in events, while the server is still reading the last day and computing the next fires."""
+    node: str
+    """The server that sends the response."""
+    version: str
+    leader: str | None
+    epoch: int
+    backend: str
+    store: Availability
+    history: Availability
+    """Whether this server can reach the history. If it can't, jobs still run, and their results are stored later."""
+    issues: list[str]
+    """What is wrong with this server."""
+    warnings: list[str]
+    """Faults that don't keep this server from working, or not yet."""
+    alarms: list[AlarmShape]
+    """The faults that the cluster has now, the oldest first."""
+    lag: float
+    """How many seconds the oldest fire has been due without being decided."""
+    pause: PauseShape
+    members: MemberCountsShape
+    jobs: JobCountsShape
+    in_flight: InFlightCountsShape
+    outages: list[OutageShape]
+    """Up to 20 jobs that don't work, the latest outage first."""
+    runs: list[RunInShortShape]
+    """The newest that have not ended."""
+    problems: list[RunInShortShape]
+    """The newest failed or missed execution of each job in the last day."""
+    day: DayCountsShape
+    minutes: MinuteCountsShape
+    upcoming: list[UpcomingFireShape]
+    """Each job's next fire."""
+
+
+def run_shape(execution: Execution, usual_seconds: float | UnsetType | None = UNSET) -> RunInShortShape:
+    return RunInShortShape(
         id=execution_id(execution.group, execution.attempt, execution.node),
         job_name=execution.job,
         state=execution.state,
@@ -81,7 +205,7 @@ def run_shape(execution: Execution, usual_seconds: float | msgspec.UnsetType | N
         finished_at=time_or_null(execution.finished),
         exit_code=execution.exit_code,
         error=execution.error[:500],
-        check=execution.check.value,
+        check=execution.check,
         count=execution.count,
         usual_seconds=usual_seconds,
     )
@@ -105,7 +229,7 @@ class OverviewRoutes:
     async def get(self, request: web.Request) -> web.Response:
         return answer(request, await self.body(self._context.visibility(request), whole=True))
 
-    async def body(self, visibility: Visibility, *, whole: bool = False) -> dict[str, Any]:
+    async def body(self, visibility: Visibility, *, whole: bool = False) -> OverviewShape:
         """Return the overview of the jobs that somebody may see. Slow parts are computed in the background, and may be
         incomplete unless `whole` is set. Raises HistoryError."""
         last_day, next_fires = self._last_days.of(visibility), self._next_fires.of(visibility)
@@ -127,55 +251,53 @@ class OverviewRoutes:
         in_flight = [run for run in mirror.in_flight() if visibility.sees(run.job)]
         running = sorted(in_flight, key=lambda run: (run.started or run.decided, run.job))
         day = last_day.minutes(1440)
-        return {
-            "complete": complete,
-            "node": settings.node_name,
-            "version": __version__,
-            "leader": cluster.leader(),
-            "epoch": mirror.epoch.value.epoch if mirror.epoch is not None else 0,
-            "backend": str(settings.backend),
-            "store": "ok" if mirror.healthy else "unavailable",
-            "history": "ok" if self._history_check.answers else "unavailable",
-            "issues": [*self._services.faults()],
-            "warnings": [*self._services.warnings()],
-            "alarms": [
-                {"name": name, "text": _text(alarm, visibility), "since": time_or_null(alarm.since), "by": alarm.by}
+        states = Counter(run.state for run in running)
+        return OverviewShape(
+            complete=complete,
+            node=settings.node_name,
+            version=__version__,
+            leader=cluster.leader(),
+            epoch=mirror.epoch.value.epoch if mirror.epoch is not None else 0,
+            backend=str(settings.backend),
+            store="ok" if mirror.healthy else "unavailable",
+            history="ok" if self._history_check.answers else "unavailable",
+            issues=[*self._services.faults()],
+            warnings=[*self._services.warnings()],
+            alarms=[
+                AlarmShape(name, _text(alarm, visibility), rfc3339(alarm.since), alarm.by)
                 for name, alarm in mirror.open_alarms.items()
             ],
-            "lag": round(next_fires.lag(now) / SECOND, 1),
-            "pause": pause_shape(None if mirror.pause is None else mirror.pause.value),
-            "members": {
-                "alive": sum(member.alive for member in members),
-                "failed": sum(member.status is MemberStatus.FAILED for member in members),
-                "left": sum(member.status in (MemberStatus.LEFT, MemberStatus.LEAVING) for member in members),
-                "servers": sum(member.alive and member.tags.get("server") == "true" for member in members),
-                "drained": sum(member.alive and member.name in mirror.drains for member in members),
-            },
-            "jobs": self._jobs(visibility),
-            "in_flight": {
-                state.value: sum(run.state is state for run in running)
-                for state in (State.RUNNING, State.DISPATCHED, State.QUEUED)
-            },
-            "outages": self._outages(visibility),
-            "runs": [run_shape(run, self._usual_seconds(run.job)) for run in running[-SHOWN_RUNS:]][::-1],
-            "problems": [run_shape(run) for run in last_day.problems()[:SHOWN_RUNS]],
-            "day": {name: sum(getattr(minute, name) for minute in day) for name in _ENDS},
-            "minutes": _columns(day[-SHOWN_MINUTES:]),
-            "upcoming": [{"job": job, "time": time_or_null(time)} for time, job in next_fires.soonest()],
-        }
+            lag=round(next_fires.lag(now) / SECOND, 1),
+            pause=pause_shape(None if mirror.pause is None else mirror.pause.value),
+            members=MemberCountsShape(
+                alive=sum(member.alive for member in members),
+                failed=sum(member.status is MemberStatus.FAILED for member in members),
+                left=sum(member.status in (MemberStatus.LEFT, MemberStatus.LEAVING) for member in members),
+                servers=sum(member.alive and member.tags.get("server") == "true" for member in members),
+                drained=sum(member.alive and member.name in mirror.drains for member in members),
+            ),
+            jobs=self._jobs(visibility),
+            in_flight=InFlightCountsShape(states[State.RUNNING], states[State.DISPATCHED], states[State.QUEUED]),
+            outages=self._outages(visibility),
+            runs=[run_shape(run, self._usual_seconds(run.job)) for run in running[-SHOWN_RUNS:]][::-1],
+            problems=[run_shape(run) for run in last_day.problems()[:SHOWN_RUNS]],
+            day=DayCountsShape(**{name: sum(getattr(minute, name) for minute in day) for name in _ENDS}),
+            minutes=_columns(day[-SHOWN_MINUTES:]),
+            upcoming=[UpcomingFireShape(job, rfc3339(time)) for time, job in next_fires.soonest()],
+        )
 
     def _usual_seconds(self, job: str) -> float | None:
         return seconds_or_null(usual_duration(state_of(self._mirror, job)))
 
-    def _jobs(self, visibility: Visibility) -> dict[str, int]:
+    def _jobs(self, visibility: Visibility) -> JobCountsShape:
         failing = (JobStatus.FAILED, JobStatus.PARTIALLY_FAILED)
         jobs, states = visibility.jobs, self._mirror.states
-        return {
-            "total": len(jobs),
-            "disabled": sum(held.value.disabled for held in jobs.values()),
-            "failing": sum(held.value.status in failing for name, held in states.items() if name in jobs),
-            "in_outage": len(visibility.outages),
-        }
+        return JobCountsShape(
+            total=len(jobs),
+            disabled=sum(entry.value.disabled for entry in jobs.values()),
+            failing=sum(entry.value.status in failing for name, entry in states.items() if name in jobs),
+            in_outage=len(visibility.outages),
+        )
 
     def _outages(self, visibility: Visibility) -> list[OutageShape]:
         """Return the outages that began last."""
@@ -183,12 +305,12 @@ class OverviewRoutes:
         found = ((name, states[name].value.outage) for name in visibility.outages)
         latest = heapq.nlargest(SHOWN_OUTAGES, ((outage.since, name, outage) for name, outage in found if outage))
         return [
-            OutageShape(name, outage.problem, time_or_null(since), outage.count, outage.node, outage.detail)
+            OutageShape(name, outage.problem, rfc3339(since), outage.count, outage.node, outage.detail)
             for since, name, outage in latest
         ]
 
 
-_ENDS: Final = ("success", "failed", "killed", "skipped", "missed")
+_ENDS: Final = DayCountsShape.__struct_fields__
 
 
 def _text(alarm: Alarm, visibility: Visibility) -> str:
@@ -196,8 +318,7 @@ def _text(alarm: Alarm, visibility: Visibility) -> str:
     return alarm.text if visibility.unlimited else alarm.text.partition(". ")[0].rstrip(".") + "."
 
 
-def _columns(minutes: list[Minute]) -> dict[str, Any]:
-    """Return the minutes as columns. `late` is in seconds, or null if no scheduled run started."""
-    found: dict[str, Any] = {name: [getattr(minute, name) for minute in minutes] for name in _ENDS}
-    found["late"] = [round(minute.late / SECOND, 3) if minute.late >= 0 else None for minute in minutes]
-    return {"start": time_or_null(minutes[0].number * _MINUTE), **found}
+def _columns(minutes: list[Minute]) -> MinuteCountsShape:
+    counts: dict[str, list[int]] = {name: [getattr(minute, name) for minute in minutes] for name in _ENDS}
+    late = [round(minute.late / SECOND, 3) if minute.late >= 0 else None for minute in minutes]
+    return MinuteCountsShape(start=rfc3339(minutes[0].number * _MINUTE), late=late, **counts)

@@ -9,16 +9,17 @@ from typing import Final
 
 import msgspec
 from aiohttp import web
+from msgspec import UNSET, UnsetType
 
 from dkronpy.api.access import PerVisibility, Visibility, needs
 from dkronpy.api.answers import answer, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.executions import last_lines
 from dkronpy.api.last_day import MINUTE, MINUTES, LastDay
-from dkronpy.api.overview import OutageShape, RunShape, run_shape
-from dkronpy.api.period_counts import RESULTS, Counts, Period, PeriodCounter
+from dkronpy.api.overview import OutageShape, RunInShortShape, run_shape
+from dkronpy.api.period_counts import RESULTS, BucketsShape, Period, PeriodCounter
 from dkronpy.api.requests import time
-from dkronpy.api.shapes import time_or_null
+from dkronpy.api.shapes import Timestamp, time_or_null
 from dkronpy.history.contract import Query
 from dkronpy.model.access import Need
 from dkronpy.model.execution import Execution, State
@@ -42,24 +43,27 @@ _ORDER: Final = {Problem.FAILED: 0, Problem.MISSED: 0, Problem.LATE: 1, Problem.
 """The gravest problems first."""
 
 
-class BrokenShape(OutageShape, frozen=True):
-    """A job that does not work. `run` is the newest run with the problem, if the history still has it, and `last_line`
-    the end of its output."""
+class BrokenJobShape(OutageShape, frozen=True):
+    """A job that does not work, with its newest bad run."""
 
     external: bool
+    """Whether the job runs elsewhere."""
     last_line: str
-    run: RunShape | msgspec.UnsetType
+    """The last line of the output of `run`."""
+    run: RunInShortShape | UnsetType
 
 
-class RecoveredShape(msgspec.Struct, frozen=True):
-    """A job that failed or did not run in the period, and is not in an outage now. It worked again at `recovered`; null
-    if it has not succeeded since."""
+class RecoveredJobShape(msgspec.Struct, frozen=True):
+    """A job that failed or did not run in the period, and is not in an outage now."""
 
     job: str
-    recovered: str | None
+    recovered: Timestamp | None
+    """When it worked again; null if it has not succeeded since."""
     external: bool
-    run: RunShape
+    """Whether the job runs elsewhere."""
+    run: RunInShortShape
     last_line: str
+    """The last line of that run's output."""
 
 
 class Troubles:
@@ -69,7 +73,7 @@ class Troubles:
         self._mirror = context.services.mirror
         self._reader = context.executions
 
-    async def broken(self, period: Period, visibility: Visibility) -> tuple[int, list[BrokenShape]]:
+    async def broken(self, period: Period, visibility: Visibility) -> tuple[int, list[BrokenJobShape]]:
         """Return how many of the outages that last began before the end of the period, and the gravest and newest of
         them."""
         jobs, states = visibility.jobs, self._mirror.states
@@ -82,22 +86,22 @@ class Troubles:
         runs = await self._runs(first)
         lines = await last_lines(self._reader, visibility, [run for run in runs if run is not None])
         return len(found), [
-            BrokenShape(
+            BrokenJobShape(
                 job=name,
                 problem=outage.problem,
-                since=time_or_null(outage.since),
+                since=rfc3339(outage.since),
                 count=outage.count,
                 node=outage.node,
                 detail=outage.detail,
                 external=jobs[name].value.external,
-                run=msgspec.UNSET if run is None else run_shape(run),
+                run=UNSET if run is None else run_shape(run),
                 last_line="" if run is None else lines[run.key],
             )
             for (name, outage), run in zip(first, runs, strict=True)
             if name in jobs  # it may have been deleted in the meantime
         ]
 
-    async def recovered(self, period: Period, visibility: Visibility) -> tuple[list[RecoveredShape], bool]:
+    async def recovered(self, period: Period, visibility: Visibility) -> tuple[list[RecoveredJobShape], bool]:
         """Return the jobs that failed last, and whether all failures in the period were examined."""
         executions, complete = await self._reader.newest(period.query(_BAD, visibility.names), _MAX_READ)
         bad: dict[str, list[Execution]] = {}
@@ -113,7 +117,7 @@ class Troubles:
         times = await asyncio.gather(*map(self._recovery, shown))
         lines = await last_lines(self._reader, visibility, shown)
         return [
-            RecoveredShape(run.job, time_or_null(time), held.value.external, run_shape(run), lines[run.key])
+            RecoveredJobShape(run.job, time_or_null(time), held.value.external, run_shape(run), lines[run.key])
             for run, time in zip(shown, times, strict=True)
             if (held := jobs.get(run.job)) is not None and not (time is None and held.value.disabled)
         ], complete
@@ -180,19 +184,32 @@ SHARED: Final = 5.0
 """For how many seconds the same answer serves everybody. Each open overview asks every few seconds."""
 
 
+class TotalsShape(msgspec.Struct, frozen=True):
+    """The number of executions with each result. `failed` includes those that timed out or were lost."""
+
+    success: int
+    failed: int
+    killed: int
+    missed: int
+    skipped: int
+
+
 class PeriodShape(msgspec.Struct, frozen=True):
-    """What happened in a period. `complete` is false if there was too much to examine: then some of the older failures
-    and start delays are missing."""
+    """What happened in a period."""
 
     complete: bool
-    since: str
-    until: str
-    total: dict[str, int]
-    """The number of executions with each result."""
-    buckets: Counts
+    """Whether all executions were examined. If not, some of the older failures and start delays are missing."""
+    since: Timestamp
+    until: Timestamp
+    total: TotalsShape
+    buckets: BucketsShape
     broken_count: int
-    broken: list[BrokenShape]
-    recovered: list[RecoveredShape]
+    """How many jobs broke before the end of the period and still don't work."""
+    broken: list[BrokenJobShape]
+    """Up to 50 of these jobs, the gravest and latest problems first. `run` is the newest run with the problem. It is
+    left out if the history no longer has it."""
+    recovered: list[RecoveredJobShape]
+    """Up to 50 jobs that failed in the period and are not broken now, the latest failures first."""
 
 
 class PeriodRoutes:
@@ -226,7 +243,7 @@ class PeriodRoutes:
             complete=delays_known and failures_known,
             since=rfc3339(period.since),
             until=rfc3339(period.until),
-            total={name: sum(getattr(buckets, name)) for name in RESULTS},
+            total=TotalsShape(**{name: sum(getattr(buckets, name)) for name in RESULTS}),
             buckets=buckets,
             broken_count=broken_count,
             broken=broken,

@@ -14,6 +14,7 @@ import msgspec
 from dkronpy.api.access import PerVisibility, Visibility
 from dkronpy.api.execution_reader import ExecutionReader
 from dkronpy.api.last_day import MINUTE, LastDay
+from dkronpy.api.shapes import Timestamp
 from dkronpy.history.contract import History, Query
 from dkronpy.model.execution import State
 from dkronpy.model.times import rfc3339
@@ -59,11 +60,11 @@ class Period:
         return Query(states=states, since=self.since, until=self.until, jobs=jobs)
 
 
-class Counts(msgspec.Struct, frozen=True):
-    """Columns with a value for each bucket of `seconds`. The first bucket begins at `start`, perhaps before the period.
-    `late` is the longest start delay in seconds; null if no scheduled run is known to have started."""
+class BucketsShape(msgspec.Struct, frozen=True):
+    """The number of executions with each result in each part of a period, which lasts `seconds`. The first one begins
+    at `start`, perhaps before the period."""
 
-    start: str
+    start: Timestamp
     seconds: int
     success: list[int]
     failed: list[int]
@@ -71,6 +72,7 @@ class Counts(msgspec.Struct, frozen=True):
     missed: list[int]
     skipped: list[int]
     late: list[float | None]
+    """The largest delay of a scheduled start, in seconds."""
 
 
 class PeriodCounter:
@@ -81,7 +83,7 @@ class PeriodCounter:
         self._reader = reader
         self._last_days = last_days
 
-    async def count(self, period: Period, visibility: Visibility) -> tuple[Counts, bool]:
+    async def count(self, period: Period, visibility: Visibility) -> tuple[BucketsShape, bool]:
         """Return the counts for the jobs that somebody may see, and whether all start delays are known."""
         last_day, jobs = self._last_days.of(visibility), visibility.names
         await asyncio.shield(last_day.ready())
@@ -103,7 +105,7 @@ class PeriodCounter:
                 if execution.start_delay is not None:
                     late[index] = max(late[index], execution.start_delay)
         seconds = [round(delay / SECOND, 3) if delay >= 0 else None for delay in late]
-        return Counts(start=rfc3339(first), seconds=step // SECOND, late=seconds, **columns), complete
+        return BucketsShape(start=rfc3339(first), seconds=step // SECOND, late=seconds, **columns), complete
 
     async def _column(
         self, states: frozenset[State], jobs: frozenset[str] | None, period: Period, buckets: list[Period]

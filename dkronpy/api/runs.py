@@ -15,7 +15,7 @@ from dkronpy.api.answers import Problem, answer
 from dkronpy.api.context import Context
 from dkronpy.api.executions import listed, output_tail
 from dkronpy.api.requests import run_in_path
-from dkronpy.api.shapes import ExecutionShape, time_or_null
+from dkronpy.api.shapes import ExecutionShape, Int64, RawObject, RunId, Timestamp, time_or_null
 from dkronpy.history.contract import Query
 from dkronpy.model.access import Need
 from dkronpy.model.execution import Execution, Reason, Trigger
@@ -35,14 +35,16 @@ class Progress(StrEnum):
     """All its nodes are done, and no retry is left."""
 
 
-class RunShape(msgspec.Struct, frozen=True):
-    """A run. `success` is true once it has ended and has succeeded on every node."""
+class RunResultShape(msgspec.Struct, frozen=True):
+    """A run and its executions."""
 
     job_name: str
-    group: int
-    run_id: str
+    group: Int64
+    run_id: RunId
     state: Progress
+    """`waiting` until a node is chosen, and `ended` once all nodes are done and no retry is left."""
     success: bool
+    """Whether the run has ended and every node succeeded."""
     executions: list[ExecutionShape]
 
 
@@ -67,7 +69,7 @@ class RunRoutes:
         run = Run(found) if found else None
         return answer(
             request,
-            RunShape(name, group, str(group), _progress(run), run is not None and run.succeeded, executions),
+            RunResultShape(name, group, str(group), _progress(run), run is not None and run.succeeded, executions),
         )
 
     async def _find(self, name: str, group: int) -> Sequence[Execution] | None:
@@ -91,18 +93,21 @@ CANCEL_WAIT: Final = 5.0
 
 
 class TriggerShape(msgspec.Struct, frozen=True):
-    """A trigger. `at` is when to run, and `triggered_at` is when the run was requested."""
+    """A trigger whose run has not started."""
 
     job_name: str
-    group: int
-    run_id: str
-    at: str | None
+    group: Int64
+    """The group of its run."""
+    run_id: RunId
+    at: Timestamp | None
+    """When to run."""
     trigger: Trigger
     trigger_type: str
     trigger_description: str
-    trigger_data: msgspec.Raw | None
+    trigger_data: RawObject | None
     triggered_by: str
-    triggered_at: str | None
+    triggered_at: Timestamp | None
+    """When it was asked for."""
     env: dict[str, str]
 
 

@@ -7,10 +7,11 @@ import heapq
 import time
 from collections.abc import Sequence
 from itertools import pairwise
-from typing import Any, Final
+from typing import Annotated, Final
 
 import msgspec
 from aiohttp import web
+from msgspec import UNSET, UnsetType
 
 from dkronpy.api.access import Visibility, needs
 from dkronpy.api.answers import FieldError, answer, invalid
@@ -20,6 +21,7 @@ from dkronpy.api.graph import follows
 from dkronpy.api.job_json import JobJson
 from dkronpy.api.requests import integer, json_object, switch
 from dkronpy.api.requests import time as time_in
+from dkronpy.api.shapes import Timestamp, one_of
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.model.access import Need
@@ -34,20 +36,38 @@ from dkronpy.planning.fires import compiled, count_fires
 from dkronpy.schedule import Schedule, describe_fire
 from dkronpy.schedule.description import describe
 from dkronpy.schedule.mistakes import schedule_mistakes
+from dkronpy.schedule.preview import Shift
 from dkronpy.schedule.zones import with_offsets
 
 # ---- The next fires: GET /v1/jobs/{job}/next for a job, and POST /v1/schedule/preview for any schedule.
 
 DEFAULT_COUNT: Final = 5
 MAX_COUNT: Final = 1000
+_CLOCK_CHANGED: Final = "clock_changed"
 
 
 class FireShape(msgspec.Struct, frozen=True, gc=False):
-    """A fire in UTC and in its local time. `dst` says how a clock change affects it, or is null."""
+    """An upcoming fire in UTC and in its local time."""
 
-    time: str
-    local: str
-    dst: str | None
+    time: Timestamp
+    local: Timestamp
+    """On the clock of the schedule's zone."""
+    dst: Annotated[str, one_of(*Shift, _CLOCK_CHANGED)] | None
+    """How daylight saving affects the fire. `after_gap`: its time is skipped, so it runs right after the gap.
+    `first_of_two`: its time occurs twice, and it runs the first time. `clock_changed`: the clock has changed since the
+    previous fire. null: not at all."""
+
+
+class FiresShape(msgspec.Struct, frozen=True):
+    """A schedule and its next fires."""
+
+    description: str
+    """The schedule in plain English."""
+    timezone: str | UnsetType
+    """The time zone of the schedule, or of the first of several. Missing if the job follows others."""
+    fires: list[FireShape]
+    warnings: list[FieldError] | UnsetType = UNSET
+    """Likely mistakes in the schedules, with what to write instead. Only in previews."""
 
 
 class _PreviewName(Document, frozen=True, gc=False):
@@ -72,7 +92,7 @@ class ScheduleRoutes:
         job = self._context.held(request.match_info["job"]).value
         count = integer(request, "count", DEFAULT_COUNT, least=1, most=MAX_COUNT)
         if job.dependency is not None:
-            return answer(request, {"description": description(job), "fires": []})
+            return answer(request, FiresShape(description(job), UNSET, []))
         early = early_fires(state_of(self._context.services.mirror, job.name))
         return answer(request, self._fires(job, count, early))
 
@@ -88,16 +108,16 @@ class ScheduleRoutes:
         job = msgspec.structs.replace(validated(Job, with_offsets({**timing, "name": "preview"})), name=name)
         if not job.schedule and not job.schedules:
             raise invalid(("schedule", "is missing: write one such as @every 10s or 0 30 2 * * *"))
-        body = self._fires(job, count)
+        fires = self._fires(job, count)
         warnings = [FieldError(*mistake) for mistake in schedule_mistakes(job)]
-        return answer(request, {**body, "warnings": warnings} if warnings else body)
+        return answer(request, msgspec.structs.replace(fires, warnings=warnings or UNSET))
 
-    def _fires(self, job: Job, count: int, early: Sequence[int] = ()) -> dict[str, Any]:
+    def _fires(self, job: Job, count: int, early: Sequence[int] = ()) -> FiresShape:
         """Return the job's schedule in words, the time zone of its (first) schedule and the next fires. Raises Problem
         400."""
         schedule = _compiled(job)
-        found = next_fires(self._context.exclusions, job, schedule, self._now(), count, early)
-        return {"description": description(job), "timezone": schedule.zone.name, "fires": found}
+        fires = next_fires(self._context.exclusions, job, schedule, self._now(), count, early)
+        return FiresShape(description(job), schedule.zone.name, fires)
 
 
 def next_fires(
@@ -108,7 +128,7 @@ def next_fires(
     found: list[FireShape] = []
     for previous, fire in pairwise((now, *exclusions.next_fires(job, schedule, now, count, early))):
         described = describe_fire(schedule, fire, previous)
-        dst = described.shift.value if described.shift else "clock_changed" if described.clock_changed else None
+        dst = described.shift.value if described.shift else _CLOCK_CHANGED if described.clock_changed else None
         found.append(FireShape(rfc3339(fire), described.local, dst))
     return found
 
@@ -210,24 +230,26 @@ _TURN: Final = 0.01
 """How many seconds to work before other tasks get a turn."""
 
 
-class JobLoad(msgspec.Struct, frozen=True, gc=False):
+class JobLoadShape(msgspec.Struct, frozen=True, gc=False):
     """A job's number of fires, and the time of the first."""
 
     name: str
     tags: list[str]
+    """As in `tags`."""
     fires: int
-    first: str
+    first: Timestamp
 
 
-class Heatmap(msgspec.Struct, frozen=True):
-    """The number of fires per minute, beginning at `start`. `tags` counts a job under each of its tags (`key=value`),
-    or under `*` if it has none. `jobs` has those with most fires, if asked for. Excluded fires are not counted."""
+class HeatmapShape(msgspec.Struct, frozen=True):
+    """The number of fires per minute, beginning at `start`. Excluded fires are not counted."""
 
-    start: str
+    start: Timestamp
     minutes: int
     total: list[int]
     tags: dict[str, list[int]]
-    jobs: list[JobLoad] | msgspec.UnsetType = msgspec.UNSET
+    """By `key=value`; `*` for jobs without tags."""
+    jobs: list[JobLoadShape] | UnsetType = UNSET
+    """Up to 1000 jobs, those with most fires first."""
 
 
 class HeatmapRoutes:
@@ -243,8 +265,8 @@ class HeatmapRoutes:
         now = self._context.services.now()
         start = time_in(request, "start", None) or now
         start -= start % _MINUTE
-        heat = Heatmap(rfc3339(start), minutes, [0] * minutes, {})
-        loads: list[JobLoad] = []
+        heat = HeatmapShape(rfc3339(start), minutes, [0] * minutes, {})
+        loads: list[JobLoadShape] = []
         turn = time.monotonic() + _TURN
         for held in self._context.jobs(request):
             load = self._add(heat, held.value, start, start + minutes * _MINUTE)
@@ -258,7 +280,7 @@ class HeatmapRoutes:
             heat = msgspec.structs.replace(heat, jobs=busiest)
         return answer(request, heat)
 
-    def _add(self, heat: Heatmap, job: Job, start: int, end: int) -> JobLoad | None:
+    def _add(self, heat: HeatmapShape, job: Job, start: int, end: int) -> JobLoadShape | None:
         """Count the job's fires in [start, end), and return them if there are any."""
         try:
             schedule = compiled(job)
@@ -280,7 +302,7 @@ class HeatmapRoutes:
             for row in rows:
                 row[minute] += count
             fire = self._next(job, schedule, until)
-        return JobLoad(job.name, names, total, rfc3339(first)) if total and first is not None else None
+        return JobLoadShape(job.name, names, total, rfc3339(first)) if total and first is not None else None
 
     def _next(self, job: Job, schedule: Schedule, after: int) -> int | None:
         return self._context.exclusions.next_fire(job, schedule, after)

@@ -7,13 +7,14 @@ from typing import Annotated, Final
 
 import msgspec
 from aiohttp import web
+from msgspec import UNSET, UnsetType
 from pydantic import AfterValidator, Field
 
 from dkronpy.api.access import by, caller, needs
 from dkronpy.api.answers import FieldError, Problem, answer
 from dkronpy.api.context import Context
 from dkronpy.api.requests import json_object, name_in_path
-from dkronpy.api.shapes import time_or_null
+from dkronpy.api.shapes import Timestamp, time_or_null
 from dkronpy.model.access import Need
 from dkronpy.model.credentials import SecretRecord, no_secret
 from dkronpy.model.document import Document
@@ -32,15 +33,17 @@ class _Written(Document, frozen=True, gc=False):
     description: Text | None = None
 
 
-class SecretShape(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A secret without its value. `jobs` are those that use it."""
+class SecretShape(msgspec.Struct, frozen=True):
+    """A secret of jobs, without its value."""
 
     name: str
     description: str
-    updated_at: str | None
+    updated_at: Timestamp | None
     updated_by: str
     jobs: Sequence[str]
-    warnings: Sequence[FieldError] = ()
+    """The jobs that use it."""
+    warnings: list[FieldError] | UnsetType = UNSET
+    """Only after a write."""
 
 
 class SecretRoutes:

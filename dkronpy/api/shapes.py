@@ -1,21 +1,71 @@
-"""The JSON of jobs, executions and members: Dkron's fields in Dkron's order, followed by our own."""
+"""The answers that several routes share, and the types of their fields. Jobs, executions and members have Dkron's
+fields in Dkron's order, followed by our own.
+
+Each answer is declared once, as a struct `NameShape` here or beside its route. `.ci/shapes.py` writes the schema `Name`
+in openapi.yaml and the client's type from it, so its docstring and those of its fields are for users. A field that may
+be `UNSET` is optional."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Any, Final
+from typing import Annotated, Any, Final, Literal, TypedDict
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.history.contract import StoredOutput
+from dkronpy.model.checks import CheckStatus
 from dkronpy.model.document import written_fields
-from dkronpy.model.execution import Execution, Origin, ParentRun, State
-from dkronpy.model.job import Job, JobState
-from dkronpy.model.member import Member
-from dkronpy.model.records import Drain
+from dkronpy.model.execution import Execution, Origin, ParentRun, Reason, State, Trigger
+from dkronpy.model.job import Job, JobState, JobStatus
+from dkronpy.model.member import Member, MemberStatus
+from dkronpy.model.records import Drain, Pause
 from dkronpy.model.times import rfc3339
 from dkronpy.planning.counters import usual_duration
+
+# ---- The types of fields. One with a `title` has a schema of its own.
+
+
+def one_of(*values: str, title: str | None = None) -> msgspec.Meta:
+    """Return the annotation of a text that is one of these values."""
+    return msgspec.Meta(title=title, extra_json_schema={"enum": [*map(str, values)]})
+
+
+Timestamp = Annotated[str, msgspec.Meta(extra_json_schema={"format": "date-time"})]
+Int64 = Annotated[int, msgspec.Meta(extra_json_schema={"format": "int64"})]
+RawObject = Annotated[msgspec.Raw, msgspec.Meta(extra_json_schema={"type": "object"})]
+RunId = Annotated[
+    str,
+    msgspec.Meta(
+        title="RunId",
+        pattern="^[0-9]{1,19}$",
+        description="Identifies a run of a job. It is the run's `group` as text.",
+    ),
+]
+ExecutionState = Annotated[State, msgspec.Meta(title="State")]
+CheckResult = Annotated[
+    CheckStatus,
+    msgspec.Meta(
+        title="Check",
+        description="The result of a check (a job with `exit_codes: nagios`). For a job: the worst of its newest run.",
+    ),
+]
+StatusText = Annotated[str, one_of(*(status.name.lower() for status in MemberStatus))]
+Availability = Literal["ok", "unavailable"]
+
+
+def time_or_null(ns: int | None) -> str | None:
+    """Return the time as RFC 3339 text; null for None and 0."""
+    return rfc3339(ns) if ns else None
+
+
+def seconds_or_null(ns: int | None) -> float | None:
+    """Return a duration in seconds, to the millisecond."""
+    return None if ns is None else round(ns / 1e9, 3)
+
+
+# ---- Jobs. The fields of their definition are declared by `Job`.
 
 _FIRST: Final = (
     "id", "name", "displayname", "timezone", "schedule", "owner", "owner_email", "success_count", "error_count",
@@ -33,17 +83,38 @@ JOB_FIELDS: Final = tuple(dict.fromkeys((*_FIRST, *(field.name for field in writ
 _IN_ORDER: Final = dict.fromkeys(JOB_FIELDS)
 
 
+class JobStateShape(TypedDict):
+    """What a job shows besides its record. This is a dictionary because it is merged with the definition."""
+
+    id: str
+    success_count: Int64
+    error_count: Int64
+    last_success: Timestamp | None
+    last_error: Timestamp | None
+    dependent_jobs: list[str] | None
+    status: JobStatus
+    check: CheckResult
+    next: Timestamp | None
+    created_at: Timestamp | None
+    updated_at: Timestamp | None
+    running: int
+    """Executions that have not ended."""
+    waiting: int
+    """How many of those wait for their turn or for a node."""
+    missed_count: Int64
+    """Runs that should have started but could not: there was no node for them, or it was too late."""
+    last_missed: Timestamp | None
+    usual_seconds: float | None
+    """The median duration of the last five successful runs. Null until there were five."""
+
+
 def job_shape(
     job: Job, state: JobState, *, children: Iterable[str], next: int | None, running: int, waiting: int
 ) -> dict[str, Any]:
     """Return a job with its state. `next` is in ns. `running` counts the executions that have not ended; `waiting`
     counts those of them that wait for their turn or for a node."""
-    shown: dict[str, Any] = {**_IN_ORDER}
-    shown.update(job.document())
-    shown |= {
+    current: JobStateShape = {
         "id": job.name,
-        "tags": job.tags or None,
-        "metadata": job.metadata or None,
         "success_count": state.success_count,
         "error_count": state.error_count,
         "last_success": time_or_null(state.last_success),
@@ -52,8 +123,6 @@ def job_shape(
         "status": state.status,
         "check": state.check,
         "next": time_or_null(next),
-        "source": job.source,
-        "removed_from": job.removed_from,
         "created_at": time_or_null(job.created),
         "updated_at": time_or_null(job.since),
         "running": running,
@@ -62,24 +131,40 @@ def job_shape(
         "last_missed": time_or_null(state.last_missed),
         "usual_seconds": seconds_or_null(usual_duration(state)),
     }
-    return shown
+    return {
+        **_IN_ORDER,
+        **job.document(),
+        **current,
+        "tags": job.tags or None,
+        "metadata": job.metadata or None,
+        "source": job.source,
+        "removed_from": job.removed_from,
+    }
 
+
+# ---- Runs and executions.
 
 _NO_ORIGIN = Origin()
 
 
-def triggered(group: int) -> dict[str, int | str]:
-    """Return how answers name a run: by its group, and by the same number as text, which no JSON parser rounds."""
-    return {"group": group, "run_id": str(group)}
+class RunShape(msgspec.Struct, frozen=True, gc=False):
+    """Names a run: by its group, and by the same number as text, which no JSON parser rounds."""
+
+    group: Int64
+    run_id: RunId
+
+
+def triggered(group: int) -> RunShape:
+    return RunShape(group, str(group))
 
 
 class ParentRunShape(msgspec.Struct, frozen=True, gc=False):
-    """A parent's run that started an execution, or waits for other parents."""
+    """A parent's run, including all nodes and attempts."""
 
     job: str
-    group: int
-    run_id: str
-    finished_at: str | None
+    group: Int64
+    run_id: RunId
+    finished_at: Timestamp | None
 
 
 def parent_runs(runs: Iterable[ParentRun]) -> list[ParentRunShape]:
@@ -87,52 +172,82 @@ def parent_runs(runs: Iterable[ParentRun]) -> list[ParentRunShape]:
 
 
 class ExecutionShape(msgspec.Struct, frozen=True, gc=False):
-    """One execution. `run_id` is the `group` as text. `output` is omitted where only the record is needed;
-    `last_line` is only included on request, and `recovered` only for executions that did not succeed."""
+    """One attempt of a run on one node."""
 
     id: str
     job_name: str
-    started_at: str | None
-    finished_at: str | None
+    started_at: Timestamp | None
+    finished_at: Timestamp | None
     success: bool
-    output: str | msgspec.UnsetType
+    output: str | UnsetType
+    """Bytes that are not UTF-8 are shown as U+FFFD."""
     node_name: str
-    group: int
-    run_id: str
+    group: Int64
+    """Identifies the run: the time of its fire or trigger, in ns since the epoch."""
+    run_id: RunId
     attempt: int
-    output_truncated: bool | msgspec.UnsetType
-    state: State
-    fire_time: str | None
-    decided_at: str | None
-    not_before: str | None
+    output_truncated: bool | UnsetType
+    state: ExecutionState
+    fire_time: Timestamp | None
+    """When it should have started."""
+    decided_at: Timestamp | None
+    not_before: Timestamp | None
+    """When a retry is due. For a run that has waited: when its order was sent. For a run that waits for a node: until
+    when."""
     waited_for: str
-    reason: str
-    trigger: str
+    """Why the run had to wait between `decided_at` and `not_before`: a `reason`, or empty."""
+    reason: Annotated[str, one_of("", *Reason)]
+    """Why it was skipped or missed, or what it is waiting for."""
+    trigger: Trigger
     trigger_type: str
+    """The type given with the trigger; by default the same as `trigger`."""
     trigger_description: str
-    trigger_data: msgspec.Raw | None
+    trigger_data: RawObject | None
+    """Other keys of a trigger file."""
     triggered_by: str
-    triggered_at: str | None
+    """Who triggered it: a token's name, a parent's run, a link's id, or the server that read a file."""
+    triggered_at: Timestamp | None
+    """When it was asked for."""
     exit_code: int | None
+    """128 + signal if a signal ended it."""
     error: str
     ended_by: str
+    """Who killed it, or cancelled it while it waited."""
     epoch: int
     output_size: int
+    """Bytes written in total. Not all of them may be kept."""
     output_sha256: str
+    """Of all bytes written."""
     cpu_seconds: float | None
-    max_memory: int | None
+    """Processor time of its processes; null if unknown."""
+    max_memory: Int64 | None
+    """Peak memory of its largest process, in bytes. Null if it is unknown, or less than about 40 MB."""
     return_data: msgspec.Raw | None
-    check: str
-    last_fire_time: str | None
+    """The content of the run's return_data.json or return_data.yaml; null if there is none."""
+    check: CheckResult
+    last_fire_time: Timestamp | None
+    """The last of the fires that this record stands for."""
     count: int
+    """How many fires this record stands for."""
     replaced: tuple[str, ...]
+    """States that a later result replaced."""
     env: dict[str, str]
     concurrency_group: str
+    """The concurrency group in which the run holds a place."""
     parents: list[ParentRunShape]
+    """The parents' runs that started it."""
     delay_seconds: float | None
+    """How long after `fire_time` the run started. Null before that, for retries and for backfills."""
     external_id: str
-    last_line: str | msgspec.UnsetType = msgspec.UNSET
-    recovered: bool | msgspec.UnsetType = msgspec.UNSET
+    """The id that the run has in the system that ran it; empty if it ran here."""
+    last_line: str | UnsetType = UNSET
+    """The last line of the output without colours, at most 300 characters. Only in lists with `last_line`."""
+    recovered: bool | UnsetType = UNSET
+    """For an execution that did not succeed: whether its job has worked since."""
+
+
+ExecutionRecord = Annotated[ExecutionShape, msgspec.Meta(title="ExecutionRecord")]
+"""An execution without `output` and `output_truncated`."""
 
 
 def execution_shape(execution: Execution, output: StoredOutput | None, *, with_output: bool = True) -> ExecutionShape:
@@ -144,19 +259,19 @@ def execution_shape(execution: Execution, output: StoredOutput | None, *, with_o
         started_at=time_or_null(execution.started),
         finished_at=time_or_null(execution.finished),
         success=execution.success,
-        output=(text_of(output) if output else "") if with_output else msgspec.UNSET,
+        output=(text_of(output) if output else "") if with_output else UNSET,
         node_name=execution.node,
         group=execution.group,
         run_id=str(execution.group),
         attempt=execution.attempt,
-        output_truncated=(output is not None and output.start > 0) if with_output else msgspec.UNSET,
+        output_truncated=(output is not None and output.start > 0) if with_output else UNSET,
         state=execution.state,
         fire_time=time_or_null(execution.fire),
         decided_at=time_or_null(execution.decided),
         not_before=time_or_null(execution.not_before),
         waited_for=execution.waited_for,
         reason=execution.reason,
-        trigger=execution.trigger.value,
+        trigger=execution.trigger,
         trigger_type=execution.trigger_type,
         trigger_description=origin.description,
         trigger_data=msgspec.Raw(origin.data.encode()) if origin.data else None,
@@ -170,7 +285,7 @@ def execution_shape(execution: Execution, output: StoredOutput | None, *, with_o
         output_sha256=execution.output_sha256,
         cpu_seconds=None if execution.usage is None else seconds_or_null(execution.usage.cpu),
         max_memory=None if execution.usage is None else execution.usage.max_memory,
-        check=execution.check.value,
+        check=execution.check,
         return_data=msgspec.Raw(execution.return_data.encode()) if execution.return_data else None,
         last_fire_time=time_or_null(execution.last),
         count=execution.count,
@@ -200,6 +315,9 @@ def text_of(output: StoredOutput) -> str:
     return data.decode("utf-8", "replace")
 
 
+# ---- Members of the cluster, and its pause.
+
+
 class MemberShape(msgspec.Struct, frozen=True, gc=False):
     """A node, with serf's key names and protocol numbers."""
 
@@ -208,22 +326,28 @@ class MemberShape(msgspec.Struct, frozen=True, gc=False):
     Addr: str
     Port: int
     Tags: dict[str, str]
-    Status: int
+    Status: Annotated[int, msgspec.Meta(ge=min(MemberStatus).value, le=max(MemberStatus).value)]
     ProtocolMin: int
     ProtocolMax: int
     ProtocolCur: int
     DelegateMin: int
     DelegateMax: int
     DelegateCur: int
-    statusText: str
+    statusText: StatusText
     drained: DrainShape | None
+    """When and by whom it was drained; null if it is not drained."""
 
 
 class DrainShape(msgspec.Struct, frozen=True, gc=False):
     """Who drained a node, and when."""
 
-    since: str | None
+    since: Timestamp
     by: str
+    """The name of a token; `api` if there are none."""
+
+
+def drain_shape(drain: Versioned[Drain] | None) -> DrainShape | None:
+    return None if drain is None else DrainShape(rfc3339(drain.value.since), drain.value.by)
 
 
 def member_shape(member: Member, drain: Versioned[Drain] | None) -> MemberShape:
@@ -241,15 +365,20 @@ def member_shape(member: Member, drain: Versioned[Drain] | None) -> MemberShape:
         DelegateMax=5,
         DelegateCur=4,
         statusText=member.status.name.lower(),
-        drained=None if drain is None else DrainShape(time_or_null(drain.value.since), drain.value.by),
+        drained=drain_shape(drain),
     )
 
 
-def time_or_null(ns: int | None) -> str | None:
-    """Return the time as RFC 3339 text; null for None and 0."""
-    return rfc3339(ns) if ns else None
+class PauseShape(msgspec.Struct, frozen=True):
+    """Whether all scheduling is paused, and if so, since when, why and by whom."""
+
+    paused: bool
+    since: Timestamp | UnsetType = UNSET
+    reason: str | UnsetType = UNSET
+    by: str | UnsetType = UNSET
 
 
-def seconds_or_null(ns: int | None) -> float | None:
-    """Return a duration in seconds, to the millisecond."""
-    return None if ns is None else round(ns / 1e9, 3)
+def pause_shape(pause: Pause | None) -> PauseShape:
+    if pause is None or not pause.holds:
+        return PauseShape(paused=False)
+    return PauseShape(paused=True, since=rfc3339(pause.since), reason=pause.reason, by=pause.by)

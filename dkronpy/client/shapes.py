@@ -1,15 +1,414 @@
-"""The API's objects as typed dictionaries, which keep fields that only newer servers know."""
+"""The API's objects as typed dictionaries, which keep fields that only newer servers know.
+
+Times are in RFC 3339. .ci/shapes.py writes this file from the structs in `dkronpy.api`: don't edit it."""
 
 from __future__ import annotations
 
 from typing import Any, NotRequired, TypedDict
 
+_ActKeywords = TypedDict("_ActKeywords", {"from": str})
+_BackfillKeywords = TypedDict("_BackfillKeywords", {"from": str})
+_SessionKeywords = TypedDict("_SessionKeywords", {"from": str})
+
+
+class Act(_ActKeywords):
+    """What somebody did, or tried if it was not `allowed`. `kind` and `name` say to what."""
+
+    id: str
+    at: str
+    by: str
+    """A token's name, `api` without tokens, a node or one of its directories, or the link that was used. Empty if it is
+    not known."""
+    action: str
+    kind: str
+    name: str
+    """Runs, links, pings and backfills have the name of their job; the scheduling, the settings and the keyring have
+    none."""
+    run_id: str
+    """The run that was started or ended; otherwise empty."""
+    execution: str
+    """The execution that was ended; otherwise empty."""
+    detail: str
+    """A few words: the fields that changed, the reason of a pause, the description of a trigger, the request that was
+    refused."""
+    allowed: bool
+    """False if the request was refused."""
+    count: int
+    """How often this was done in a row. Refusals and acts that change nothing in the store are counted for up to ten
+    minutes."""
+
+
+class Applied(TypedDict):
+    """What `apply` did with a job, or would do."""
+
+    kind: str
+    """Values: `job`."""
+    name: str
+    action: str
+    """`conflict`: someone else has changed the job in the meantime. `refused`: it can't be written, for example because
+    it comes from a directory. `failed`: the store is unavailable, so try again. Values: `created`, `changed`,
+    `unchanged`, `conflict`, `refused`, `failed`."""
+    changes: list[dict[str, Any]]
+    """The fields that differ, or those of a new job that are not the default."""
+    fires: NotRequired[dict[str, list[Fire]]]
+    """The next fires of the `old` and the `new` schedule, if a dry run finds that it would change."""
+    problem: NotRequired[str]
+    """Why the job was not written."""
+    warnings: NotRequired[list[dict[str, str]]]
+    """Likely mistakes in the job, each with the fix."""
+
+
+class Backfill(_BackfillKeywords):
+    """A job's newest backfill and its progress."""
+
+    job_name: str
+    to: str
+    policy: str
+    """Values: `missing`, `failed`, `all`."""
+    parallel: int
+    """How many of its runs may be in flight at once."""
+    state: str
+    """Values: `running`, `cancelling`, `cancelled`, `finished`."""
+    total: int
+    """Fires to run."""
+    started: int
+    """How many of them have been started."""
+    in_flight: int
+    """How many of their runs are in flight."""
+    asked_at: str | None
+    asked_by: str
+    ended_at: str | None
+    cancelled_at: str | None
+    cancelled_by: str
+
+
+class BackfillAnswer(TypedDict):
+    """The fires that a backfill runs, and those that it leaves out."""
+
+    fires: list[str]
+    """Oldest first."""
+    left_out: dict[str, int]
+    """The number of fires in the range that are left out, by reason."""
+    backfill: Backfill | None
+    """Null if there was nothing to run, or after a dry run."""
+
+
+class Calendar(TypedDict):
+    """Times when jobs do not run."""
+
+    name: str
+    description: str
+    timezone: str
+    all_jobs: bool
+    days: list[str]
+    holidays: list[str]
+    holiday_days: list[str]
+    """The dates of `holidays`, computed when the calendar is written, so that every server excludes the same days."""
+    icalendar: str
+    blackouts: list[dict[str, str]]
+
+
+class ChangedChannel(TypedDict):
+    """A channel after a write."""
+
+    name: str
+    type: str
+    """Values: `mail`, `webhook`, `apprise`, `notifier`."""
+    target: str
+    """The receivers, the notifier, the web hook's host, or the scheme of Apprise's URL."""
+    description: str
+    mail: dict[str, Any] | None
+    webhook: dict[str, str] | None
+    notifier: str
+    notifier_config: dict[str, str]
+    default: bool
+    cluster: bool
+    rules: list[dict[str, Any]]
+    quiet: list[dict[str, str]]
+    limit: int
+    secrets: list[str]
+    """The secret fields that are set."""
+    fault: str
+    """Why the channel can't be used, and what to do; else empty."""
+    updated_at: str | None
+    updated_by: str
+    changed_secrets: list[str]
+    """The secrets that differ from the stored ones."""
+
+
+class Channel(TypedDict):
+    """Where notifications go, without its secrets."""
+
+    name: str
+    type: str
+    """Values: `mail`, `webhook`, `apprise`, `notifier`."""
+    target: str
+    """The receivers, the notifier, the web hook's host, or the scheme of Apprise's URL."""
+    description: str
+    mail: dict[str, Any] | None
+    webhook: dict[str, str] | None
+    notifier: str
+    notifier_config: dict[str, str]
+    default: bool
+    cluster: bool
+    rules: list[dict[str, Any]]
+    quiet: list[dict[str, str]]
+    limit: int
+    secrets: list[str]
+    """The secret fields that are set."""
+    fault: str
+    """Why the channel can't be used, and what to do; else empty."""
+    updated_at: str | None
+    updated_by: str
+
+
+class ClusterSettings(TypedDict):
+    """Settings of the whole cluster."""
+
+    env: dict[str, str]
+    """Variables in the environment of every run."""
+    updated_at: str | None
+    updated_by: str
+
+
+class ConcurrencyGroup(TypedDict):
+    """A concurrency group. Its lists only have the runs of jobs that your roles show."""
+
+    name: str
+    max: int
+    """How many runs may be in flight at once."""
+    description: str
+    defined: bool
+    """False if jobs name the group but it has no definition. It then allows one run."""
+    updated_at: str | None
+    updated_by: str
+    source: str
+    """The directory on the servers that defines it. Only its files can change it. Empty: none."""
+    removed_from: str
+    """The directory on the servers from which it was removed, at `updated_at`. Empty: none."""
+    running: list[GroupUse]
+    waiting: list[GroupUse]
+    running_count: int
+    """How many runs hold a place, including those of jobs that your roles don't show."""
+    waiting_count: int
+    """How many runs wait for a place, including those of jobs that your roles don't show."""
+
+
+class Day(TypedDict):
+    """The number of executions that ended on a day (UTC)."""
+
+    date: str
+    success_count: int
+    failed_count: int
+
+
+class ExcludedTime(TypedDict):
+    """A time when a calendar excludes fires."""
+
+    start: str
+    end: str
+    summary: str
+    """The names of its holidays and events."""
+
+
+class Execution(TypedDict):
+    """One attempt of a run on one node."""
+
+    id: str
+    job_name: str
+    started_at: str | None
+    finished_at: str | None
+    success: bool
+    node_name: str
+    group: int
+    """Identifies the run: the time of its fire or trigger, in ns since the epoch."""
+    run_id: str
+    attempt: int
+    state: str
+    fire_time: str | None
+    """When it should have started."""
+    decided_at: str | None
+    not_before: str | None
+    """When a retry is due. For a run that has waited: when its order was sent. For a run that waits for a node: until
+    when."""
+    waited_for: str
+    """Why the run had to wait between `decided_at` and `not_before`: a `reason`, or empty."""
+    reason: str
+    """Why it was skipped or missed, or what it is waiting for. Values: empty, `overlap`, `paused`, `excluded`,
+    `no_target`, `outside_window`, `superseded`, `not_wanted`, `too_many_targets`, `queue_full`, `group_full`,
+    `cancelled`, `deleted`, `no_report`, `disabled`."""
+    trigger: str
+    """Values: `schedule`, `manual`, `parent`, `backfill`, `create`, `file`, `link`."""
+    trigger_type: str
+    """The type given with the trigger; by default the same as `trigger`."""
+    trigger_description: str
+    trigger_data: dict[str, Any] | None
+    """Other keys of a trigger file."""
+    triggered_by: str
+    """Who triggered it: a token's name, a parent's run, a link's id, or the server that read a file."""
+    triggered_at: str | None
+    """When it was asked for."""
+    exit_code: int | None
+    """128 + signal if a signal ended it."""
+    error: str
+    ended_by: str
+    """Who killed it, or cancelled it while it waited."""
+    epoch: int
+    output_size: int
+    """Bytes written in total. Not all of them may be kept."""
+    output_sha256: str
+    """Of all bytes written."""
+    cpu_seconds: float | None
+    """Processor time of its processes; null if unknown."""
+    max_memory: int | None
+    """Peak memory of its largest process, in bytes. Null if it is unknown, or less than about 40 MB."""
+    return_data: Any
+    """The content of the run's return_data.json or return_data.yaml; null if there is none."""
+    check: str
+    last_fire_time: str | None
+    """The last of the fires that this record stands for."""
+    count: int
+    """How many fires this record stands for."""
+    replaced: list[str]
+    """States that a later result replaced."""
+    env: dict[str, str]
+    concurrency_group: str
+    """The concurrency group in which the run holds a place."""
+    parents: list[ParentRun]
+    """The parents' runs that started it."""
+    delay_seconds: float | None
+    """How long after `fire_time` the run started. Null before that, for retries and for backfills."""
+    external_id: str
+    """The id that the run has in the system that ran it; empty if it ran here."""
+    last_line: NotRequired[str]
+    """The last line of the output without colours, at most 300 characters. Only in lists with `last_line`."""
+    recovered: NotRequired[bool]
+    """For an execution that did not succeed: whether its job has worked since."""
+    output: str
+    """Bytes that are not UTF-8 are shown as U+FFFD."""
+    output_truncated: bool
+
+
+class Executor(TypedDict):
+    """What jobs can run."""
+
+    name: str
+    description: str
+    options: list[ExecutorOption]
+    package: str
+    """The package that it belongs to, with its version; empty if it comes with dkronpy."""
+    nodes: list[str]
+    """The nodes that can run it now."""
+
+
+class ExecutorOption(TypedDict):
+    """What a job can have in `executor_config`, or a channel in `notifier_config`, where the value is a text."""
+
+    name: str
+    type: str
+    """What the text means. Of `list` and `map` it is JSON, or values separated by commas; of `command` it is JSON, or
+    words as in a shell. Only notifiers have a `secret`. Values: `text`, `integer`, `number`, `boolean`, `duration`,
+    `size`, `list`, `command`, `map`, `secret`."""
+    description: str
+    required: bool
+    default: str
+    """The text that means the same as none."""
+    choices: list[str]
+    """The only possible values. Empty means any."""
+
+
+class Explanation(TypedDict):
+    """Why a job ran, did not run or will run at a time: as a code in `verdict`, and in words in `explanation`."""
+
+    job: str
+    at: str
+    verdict: str
+    explanation: str
+    """The verdict and its reasons in plain English."""
+    fire_time: str | None
+    """The explained fire."""
+    next: str | None
+    """The fire after `at`, by the definition of that time."""
+    definition: dict[str, Any] | None
+    """The job's definition at that time."""
+    definition_since: str | None
+    definition_by: str | None
+    executions: list[Execution]
+    state: str | None
+    """The state of the run, the worst one if its executions differ; null if there is none. Values: `queued`,
+    `dispatched`, `running`, `success`, `failed`, `timed_out`, `killed`, `lost`, `skipped`, `missed`."""
+    before: list[NearbyFire]
+    """The fires and runs before that time, newest first."""
+    after: list[NearbyFire]
+    """The fires and runs after that time, oldest first."""
+
+
+class Fire(TypedDict):
+    """An upcoming fire in UTC and in its local time."""
+
+    time: str
+    local: str
+    """On the clock of the schedule's zone."""
+    dst: str | None
+    """How daylight saving affects the fire. `after_gap`: its time is skipped, so it runs right after the gap.
+    `first_of_two`: its time occurs twice, and it runs the first time. `clock_changed`: the clock has changed since the
+    previous fire. null: not at all. Values: `after_gap`, `first_of_two`, `clock_changed`."""
+
+
+class Folder(TypedDict):
+    """Jobs that have something in common."""
+
+    name: str
+    """Empty for the jobs that are in no folder."""
+    jobs: int
+    """The number of its jobs."""
+    broken: int
+    """How many of them have failed, or did not run, and have not worked since."""
+
+
+class GraphJob(TypedDict):
+    """A job that has parents or dependents. `require` and `window` are null if it has no parents."""
+
+    name: str
+    status: str
+    """Values: empty, `success`, `failed`, `partially_failed`."""
+    disabled: bool
+    running: int
+    """Executions that have not ended."""
+    parents: list[GraphParent]
+    require: str | None
+    """Values: `all`, `any`."""
+    window: str | None
+    children: list[str]
+    check: NotRequired[str]
+    """Not sent: the job itself has it."""
+
+
+class GraphParent(TypedDict):
+    """A parent and its required outcome."""
+
+    job: str
+    on: str
+    """Values: `success`, `failure`, `completion`."""
+    exists: bool
+    """False if the job has been deleted."""
+    met: list[ParentRun]
+    """Runs that wait for the other parents."""
+
+
+class GroupUse(TypedDict):
+    """A run that holds a place or waits for one."""
+
+    job: str
+    group: int
+    run_id: str
+    since: str | None
+    """When it was decided."""
+
 
 class Job(TypedDict):
-    """A job with its state. Times are in RFC 3339; None means never. The values in `executor_config`, `tags` and
-    `metadata` are strings."""
+    """A job with its state."""
 
-    # Written by .ci/shapes.py: don't edit from here
     id: str
     name: str
     displayname: str
@@ -29,9 +428,11 @@ class Job(TypedDict):
     parent_job: str
     processors: dict[str, dict[str, str]]
     concurrency: str
+    """Values: `allow`, `forbid`, `queue_one`, `queue_newest`, `queue`, `cancel_other`, `replace`."""
     executor: str
     executor_config: dict[str, str]
     status: str
+    """Values: empty, `success`, `failed`, `partially_failed`."""
     check: str
     next: str | None
     ephemeral: bool
@@ -43,6 +444,7 @@ class Job(TypedDict):
     calendars: list[str]
     blackouts: list[dict[str, str]]
     hash: str
+    """Values: `independent`, `dsari`."""
     hash_id: str
     retry: dict[str, Any]
     catchup: dict[str, str]
@@ -57,49 +459,211 @@ class Job(TypedDict):
     parameters: list[dict[str, Any]]
     notes: str
     source: str
+    """The directory on the servers that defines the job; empty if there is none. Only its files can change the job."""
     removed_from: str
+    """The directory on the servers from which the job was removed; empty if there is none. The job has been disabled
+    since `updated_at`."""
     created_at: str | None
     updated_at: str | None
     running: int
+    """Executions that have not ended."""
     waiting: int
+    """How many of those wait for their turn or for a node."""
     missed_count: int
+    """Runs that should have started but could not: there was no node for them, or it was too late."""
     last_missed: str | None
     usual_seconds: float | None
-    # to here.
+    """The median duration of the last five successful runs. Null until there were five."""
 
 
-class GroupUse(TypedDict):
-    """A run that holds a place in a concurrency group, or waits for one."""
+class KeyReport(TypedDict):
+    """The result of an operation on the keys of all nodes."""
+
+    complete: bool
+    """Whether every node has done it."""
+    members: int
+    """The nodes that are alive."""
+    answered: int
+    errors: dict[str, str]
+    """The errors, by node."""
+    keys: dict[str, int]
+    """When listing: how many nodes have each key, in base64."""
+    primary: dict[str, int]
+    """When listing: how many nodes encrypt with each key."""
+
+
+class Link(TypedDict):
+    """A signed link, which runs one job."""
+
+    job_name: str
+    id: str
+    created_at: str | None
+    created_by: str
+    expires_at: str | None
+    once: bool
+    """It can be used only once."""
+    uses: int
+    used_at: str | None
+    """When it was last used."""
+    fault: str | None
+    """Why it can't be used any more."""
+    type: str
+    description: str
+    env: dict[str, str]
+    path: NotRequired[str]
+    """It contains the secret, so only the response to its creation has it."""
+
+
+class Member(TypedDict):
+    """A node, with serf's key names and protocol numbers."""
+
+    id: str
+    Name: str
+    Addr: str
+    Port: int
+    Tags: dict[str, str]
+    Status: int
+    ProtocolMin: int
+    ProtocolMax: int
+    ProtocolCur: int
+    DelegateMin: int
+    DelegateMax: int
+    DelegateCur: int
+    statusText: str
+    """Values: `none`, `alive`, `leaving`, `left`, `failed`."""
+    drained: dict[str, str] | None
+    """When and by whom it was drained; null if it is not drained."""
+
+
+class NearbyFire(TypedDict):
+    """A fire or run near the explained time, and what became of it."""
+
+    at: str
+    """The time by which it can be explained."""
+    verdict: str
+    state: str | None
+    """The state of its executions, the worst one if they differ; null if there are none. Values: `queued`,
+    `dispatched`, `running`, `success`, `failed`, `timed_out`, `killed`, `lost`, `skipped`, `missed`."""
+    explanation: str
+
+
+class Notification(TypedDict):
+    """A message to one channel."""
+
+    id: str
+    """The same in each attempt to send it."""
+    channel: str
+    address: str
+    """The receiver, if the channel is `owner`."""
+    made_at: str
+    state: str
+    """`held`: the channel is quiet, or has reached its limit. `failed`: it was given up. Values: `waiting`, `held`,
+    `sent`, `failed`."""
+    ended_at: str | None
+    """When it was sent or given up."""
+    attempts: int
+    next_attempt_at: str | None
+    error: str
+    """Why the last attempt failed."""
+    title: str
+    reminder: bool
+    """Whether its problems have been reported before."""
+    subjects: list[Subject]
+    more: int
+    """How many further jobs it is about."""
+
+
+class Notifier(TypedDict):
+    """How a package sends notifications."""
+
+    name: str
+    description: str
+    options: list[ExecutorOption]
+    package: str
+    """The package that it belongs to, with its version; empty if it comes with dkronpy."""
+
+
+class ParentRun(TypedDict):
+    """A parent's run, including all nodes and attempts."""
 
     job: str
     group: int
     run_id: str
-    since: str | None
+    finished_at: str | None
 
 
-class ConcurrencyGroup(TypedDict):
-    """A concurrency group. `defined` is false if jobs name the group but it has no definition. The counts include the
-    runs of jobs that your roles don't show; the lists don't."""
+class Pause(TypedDict):
+    """Whether all scheduling is paused, and if so, since when, why and by whom."""
 
-    name: str
-    max: int
+    paused: bool
+    since: NotRequired[str]
+    reason: NotRequired[str]
+    by: NotRequired[str]
+
+
+class Peer(TypedDict):
+    """A server that takes part in the election."""
+
+    node: str
+    address: str
+    """Its RPC address."""
+    state: str
+    """`leader`: won the election. `unreachable`: can't be reached by the server that sends the response. Values:
+    `leader`, `follower`, `unreachable`."""
+
+
+class Recipient(TypedDict):
+    """A channel that is told about a job, or its owner."""
+
+    channel: str
+    """The name of a channel, or `owner`."""
+    type: str
+    """Values: `mail`, `webhook`, `apprise`, `notifier`."""
+    target: str
+    fault: str
+    """Why the channel can't be used; else empty."""
+
+
+class Recipients(TypedDict):
+    """Who is told about a job."""
+
     description: str
-    defined: bool
-    updated_at: str | None
-    updated_by: str
-    source: str
-    removed_from: str
-    running: list[GroupUse]
-    waiting: list[GroupUse]
-    running_count: int
-    waiting_count: int
+    """In words, such as `ops and the owner, when it fails and when it works again`."""
+    chosen_by: str
+    """What chose the channels: the job's `notify.to`, a rule of a channel, or `default`. Values: `job`, `rule`,
+    `default`."""
+    recipients: list[Recipient]
+    reports: list[str]
+    """What the servers' settings send after every run."""
+
+
+class Retention(TypedDict):
+    """How much the history keeps of each job. `null` means no limit."""
+
+    count: int | None
+    """Runs, and as many skipped or missed fires."""
+    age: float | None
+    """In seconds, from the end of a run."""
+    size: int | None
+    """Bytes of output of all runs together."""
+    failed_count: int | None
+    """Failed runs; `null` if `count` applies to them."""
+    failed_age: float | None
+    """In seconds, for failed runs; `null` if `age` applies to them."""
+    output: int | None
+    """Bytes of each run's output, from its end."""
+    max_runs: int | None
+    """The most runs of a job that the history inside a store keeps, whatever the other limits are."""
+    max_output: int | None
+    """The most bytes of an output that the history inside a store keeps, whatever the other limits are."""
 
 
 class Role(TypedDict):
-    """What the holders of a role may do, and with which jobs. `output` is None for the level's default."""
+    """What the holders of a role may do, and with which jobs."""
 
     name: str
     level: str
+    """Values: `viewer`, `runner`, `editor`, `admin`."""
     description: str
     jobs: list[str]
     owners: list[str]
@@ -110,12 +674,77 @@ class Role(TypedDict):
     tags: dict[str, str]
     groups: list[str]
     built_in: bool
+    """Whether the role always exists and can't be changed."""
     updated_at: str | None
     updated_by: str
 
 
+class RunResult(TypedDict):
+    """A run and its executions."""
+
+    job_name: str
+    group: int
+    run_id: str
+    state: str
+    """`waiting` until a node is chosen, and `ended` once all nodes are done and no retry is left. Values: `waiting`,
+    `running`, `ended`."""
+    success: bool
+    """Whether the run has ended and every node succeeded."""
+    executions: list[Execution]
+
+
+class Secret(TypedDict):
+    """A secret of jobs, without its value."""
+
+    name: str
+    description: str
+    updated_at: str | None
+    updated_by: str
+    jobs: list[str]
+    """The jobs that use it."""
+    warnings: NotRequired[list[dict[str, str]]]
+    """Only after a write."""
+
+
+class Session(_SessionKeywords):
+    """Somebody who has signed in at the identity provider."""
+
+    id: str
+    name: str
+    """The person, as changes name them."""
+    roles: list[str]
+    created_at: str
+    expires_at: str
+    used_at: str
+    """When it was last used, within five minutes."""
+
+
+class Subject(TypedDict):
+    """What a notification says about one job, or about an alarm."""
+
+    name: str
+    """A job, or an alarm if the problem is `fault`."""
+    problem: str
+    """Values: `failed`, `missed`, `late`, `long`, `unusual`, `fault`."""
+    since: str
+    ended_at: str | None
+    count: int
+    """The number of runs that failed."""
+    group: int
+    """The run that failed first."""
+    run_id: str
+    """The same as text; empty for an alarm."""
+    last_group: int
+    """The run that failed last."""
+    last_run_id: str
+    """The same as text; empty for an alarm."""
+    node: str
+    """The node that is away, if that is the reason."""
+    detail: str
+
+
 class Token(TypedDict):
-    """A token of the API, with the names of its roles. Only the answer that makes it contains its text, `token`."""
+    """A token of the API, with the names of its roles. Only the answer that makes it has its text."""
 
     name: str
     roles: list[str]
@@ -123,477 +752,29 @@ class Token(TypedDict):
     created_by: str
     expires_at: str | None
     used_at: str | None
+    """The last use, shown within five minutes."""
     used_from: str
+    """The address from which it was last used."""
     expired: bool
     token: NotRequired[str]
-
-
-# `from` is a keyword, so it can't be the name of an attribute in a class.
-Session = TypedDict(
-    "Session",
-    {
-        "id": str,
-        "name": str,
-        "roles": list[str],
-        "created_at": str,
-        "expires_at": str,
-        "used_at": str,
-        "from": str,
-    },
-)
-"""Somebody who has signed in at the identity provider, and the address from which they last did something."""
-
-
-class ParentRun(TypedDict):
-    """A parent's run that started an execution, or waits for other parents."""
-
-    job: str
-    group: int
-    run_id: str
-    finished_at: str | None
-
-
-Backfill = TypedDict(
-    "Backfill",
-    {
-        "job_name": str,
-        "from": str,
-        "to": str,
-        "policy": str,
-        "parallel": int,
-        "state": str,
-        "total": int,
-        "started": int,
-        "in_flight": int,
-        "asked_at": str | None,
-        "asked_by": str,
-        "ended_at": str | None,
-        "cancelled_at": str | None,
-        "cancelled_by": str,
-    },
-)
-"""A job's newest backfill and its progress."""
-
-
-class BackfillAnswer(TypedDict):
-    """The fires that the backfill runs, and the number of others by the reason for leaving them out. `backfill` is None
-    if there was nothing to run, or after a dry run."""
-
-    fires: list[str]
-    left_out: dict[str, int]
-    backfill: Backfill | None
-
-
-class GraphParent(TypedDict):
-    """A parent and its required outcome. `met` lists its runs that count and wait for other parents."""
-
-    job: str
-    on: str
-    exists: bool
-    met: list[ParentRun]
-
-
-class GraphJob(TypedDict):
-    """A job that has parents or dependents."""
-
-    name: str
-    status: str
-    disabled: bool
-    running: int
-    parents: list[GraphParent]
-    require: str | None
-    window: str | None
-    children: list[str]
-
-
-class Folder(TypedDict):
-    """Jobs that have something in common. `broken` counts those that don't work."""
-
-    name: str
-    jobs: int
-    broken: int
-
-
-class ExecutorOption(TypedDict):
-    """What a job can have in its `executor_config`. `type` says what the text means. `default` is the text that means
-    the same as none."""
-
-    name: str
-    type: str
-    description: str
-    required: bool
-    default: str
-    choices: list[str]
-
-
-class Executor(TypedDict):
-    """What jobs can run. `nodes` are those that can run it now. `package` is empty if it comes with dkronpy."""
-
-    name: str
-    description: str
-    package: str
-    options: list[ExecutorOption]
-    nodes: list[str]
-
-
-class Calendar(TypedDict):
-    """Times when jobs do not run. `holiday_days` has the dates of `holidays`, computed when the calendar was
-    written."""
-
-    name: str
-    description: str
-    timezone: str
-    all_jobs: bool
-    days: list[str]
-    holidays: list[str]
-    holiday_days: list[str]
-    icalendar: str
-    blackouts: list[dict[str, str]]
-
-
-class ExcludedTime(TypedDict):
-    """A time when a calendar excludes fires. `summary` has the names of its holidays and events."""
-
-    start: str
-    end: str
-    summary: str
-
-
-class Secret(TypedDict):
-    """A secret of jobs, without its value. `jobs` are those that use it. `warnings` are only there after a write."""
-
-    name: str
-    description: str
-    updated_at: str | None
-    updated_by: str
-    jobs: list[str]
-    warnings: NotRequired[list[dict[str, str]]]
-
-
-class Notifier(TypedDict):
-    """How a package sends notifications. Some of its options may have the type `secret`."""
-
-    name: str
-    description: str
-    package: str
-    options: list[ExecutorOption]
-
-
-class Channel(TypedDict):
-    """Where notifications go, without its secrets. `type` is `mail`, `webhook`, `apprise` or `notifier`. `secrets`
-    names the secrets that are set, and `fault` says why the channel can't be used."""
-
-    name: str
-    type: str
-    target: str
-    description: str
-    mail: dict[str, Any] | None
-    webhook: dict[str, str] | None
-    notifier: str
-    notifier_config: dict[str, str]
-    default: bool
-    cluster: bool
-    rules: list[dict[str, Any]]
-    quiet: list[dict[str, str]]
-    limit: int
-    secrets: list[str]
-    fault: str
-    updated_at: str | None
-    updated_by: str
-
-
-class ChangedChannel(Channel):
-    """A channel after a write. `changed_secrets` names the secrets that differ from before."""
-
-    changed_secrets: list[str]
-
-
-class Subject(TypedDict):
-    """What a notification says about one job, or about an alarm. `group` is the run that failed first, and `last_group`
-    the one that failed last. `run_id` and `last_run_id` have them as text."""
-
-    name: str
-    problem: str
-    since: str
-    ended_at: str | None
-    count: int
-    node: str
-    detail: str
-    group: int
-    run_id: str
-    last_group: int
-    last_run_id: str
-
-
-class Notification(TypedDict):
-    """A message to one channel. `state` is `waiting`, `sent`, `failed` or `held`."""
-
-    id: str
-    channel: str
-    address: str
-    made_at: str
-    state: str
-    ended_at: str | None
-    attempts: int
-    next_attempt_at: str | None
-    error: str
-    title: str
-    reminder: bool
-    subjects: list[Subject]
-    more: int
-
-
-_From = TypedDict("_From", {"from": str})
-
-
-class Act(_From):
-    """What somebody did, or tried if it was not `allowed`. `kind` and `name` say to what; runs, links, pings and
-    backfills have the name of their job. `run_id` names the run that was started or ended, and `execution` the
-    execution that was ended; others have "". `from` is an address, and `count` how often it was done in a row."""
-
-    id: str
-    at: str
-    by: str
-    action: str
-    kind: str
-    name: str
-    run_id: str
-    execution: str
-    detail: str
-    allowed: bool
-    count: int
-
-
-class Recipient(TypedDict):
-    """A channel, or `owner`. `fault` says why it can't be used."""
-
-    channel: str
-    type: str
-    target: str
-    fault: str
-
-
-class Recipients(TypedDict):
-    """Who is told about a job. `description` says it in words, `chosen_by` is `job`, `rule` or `default`, and `reports`
-    names what the servers' settings send after every run."""
-
-    description: str
-    chosen_by: str
-    recipients: list[Recipient]
-    reports: list[str]
-
-
-class Day(TypedDict):
-    """The number of executions that ended on a day (UTC)."""
-
-    date: str
-    success_count: int
-    failed_count: int
-
-
-class Execution(TypedDict):
-    """One attempt on one node. `group` identifies the run: the time of its fire or trigger in ns since the epoch.
-    `run_id` is the same as text, which no JSON parser rounds."""
-
-    id: str
-    job_name: str
-    started_at: str | None
-    finished_at: str | None
-    success: bool
-    output: str
-    node_name: str
-    group: int
-    run_id: str
-    attempt: int
-    output_truncated: bool
-    state: str
-    concurrency_group: str
-    fire_time: str | None
-    decided_at: str | None
-    not_before: str | None
-    waited_for: str
-    reason: str
-    trigger: str
-    trigger_type: str
-    trigger_description: str
-    trigger_data: dict[str, Any] | None
-    triggered_by: str
-    triggered_at: str | None
-    exit_code: int | None
-    error: str
-    ended_by: str
-    epoch: int
-    output_size: int
-    output_sha256: str
-    cpu_seconds: float | None
-    max_memory: int | None
-    return_data: Any
-    check: str
-    last_fire_time: str | None
-    count: int
-    replaced: list[str]
-    env: dict[str, str]
-    parents: list[ParentRun]
-    delay_seconds: float | None
-    external_id: str
-
-
-class RunResult(TypedDict):
-    """A run and its executions. `state` is `waiting`, `running` or `ended`. `success` says whether every node has
-    succeeded, if necessary in a retry."""
-
-    job_name: str
-    group: int
-    run_id: str
-    state: str
-    success: bool
-    executions: list[Execution]
+    """Its text, which is not shown again."""
 
 
 class Trigger(TypedDict):
-    """A trigger whose run has not started. `at` is when to run, and `triggered_at` is when the run was requested."""
+    """A trigger whose run has not started."""
 
     job_name: str
     group: int
+    """The group of its run."""
     run_id: str
     at: str | None
+    """When to run."""
     trigger: str
+    """Values: `schedule`, `manual`, `parent`, `backfill`, `create`, `file`, `link`."""
     trigger_type: str
     trigger_description: str
     trigger_data: dict[str, Any] | None
     triggered_by: str
     triggered_at: str | None
+    """When it was asked for."""
     env: dict[str, str]
-
-
-class Link(TypedDict):
-    """A signed link, which runs one job. `fault` says why it can no longer be used. Only the response to its creation
-    contains its `path`."""
-
-    job_name: str
-    id: str
-    created_at: str | None
-    created_by: str
-    expires_at: str | None
-    once: bool
-    uses: int
-    used_at: str | None
-    fault: str | None
-    type: str
-    description: str
-    env: dict[str, str]
-    path: NotRequired[str]
-
-
-class Member(TypedDict):
-    """A node of the cluster, with serf's key names."""
-
-    id: str
-    Name: str
-    Addr: str
-    Port: int
-    Tags: dict[str, str]
-    Status: int
-    statusText: str
-    drained: NotRequired[dict[str, str] | None]
-
-
-class Fire(TypedDict):
-    """An upcoming fire in UTC and in its local time. `dst` says how a clock change affects it, or is None."""
-
-    time: str
-    local: str
-    dst: str | None
-
-
-class Applied(TypedDict):
-    """What `apply` did with a job, or would do. `action` is `created`, `changed`, `unchanged`, `conflict`, `refused` or
-    `failed`; the last three have a `problem`. Each of the `changes` has `field`, `old` and `new`, each of the
-    `warnings` has `field` and `message`. `fires` has those of the `old` and the `new` schedule."""
-
-    kind: str
-    name: str
-    action: str
-    changes: list[dict[str, Any]]
-    fires: NotRequired[dict[str, list[Fire]]]
-    problem: NotRequired[str]
-    warnings: NotRequired[list[dict[str, str]]]
-
-
-class NearbyFire(TypedDict):
-    """A fire or run near an explained time, and what became of it. `state` is null if it has no executions."""
-
-    at: str
-    verdict: str
-    state: str | None
-    explanation: str
-
-
-class Explanation(TypedDict):
-    """Why a job ran, did not run or will run at a time: as a code in `verdict`, and in words in `explanation`.
-    `definition` is the job's definition at that time. `before` and `after` have the fires and runs around it."""
-
-    job: str
-    at: str
-    verdict: str
-    explanation: str
-    fire_time: str | None
-    next: str | None
-    definition: dict[str, Any] | None
-    definition_since: str | None
-    definition_by: str | None
-    executions: list[Execution]
-    state: str | None
-    before: list[NearbyFire]
-    after: list[NearbyFire]
-
-
-class Peer(TypedDict):
-    """A server that takes part in the election."""
-
-    node: str
-    address: str
-    state: str
-
-
-class KeyReport(TypedDict):
-    """The result of an operation on the keys of all nodes. In a list, `keys` counts the nodes that have each key, and
-    `primary` those that encrypt with it."""
-
-    complete: bool
-    members: int
-    answered: int
-    errors: dict[str, str]
-    keys: dict[str, int]
-    primary: dict[str, int]
-
-
-class ClusterSettings(TypedDict):
-    """Settings of the whole cluster. `env` is part of every run's environment."""
-
-    env: dict[str, str]
-    updated_at: str | None
-    updated_by: str
-
-
-class Retention(TypedDict):
-    """How much the history keeps of each job. Ages are in seconds, sizes in bytes; None means no limit. `max_runs` and
-    `max_output` are the fixed limits of the history inside a store, which apply to all jobs."""
-
-    count: int | None
-    age: float | None
-    size: int | None
-    failed_count: int | None
-    failed_age: float | None
-    output: int | None
-    max_runs: int | None
-    max_output: int | None
-
-
-class Pause(TypedDict):
-    """Whether all scheduling is paused, and if so, since when, why and by whom."""
-
-    paused: bool
-    since: NotRequired[str | None]
-    reason: NotRequired[str]
-    by: NotRequired[str]

@@ -43,6 +43,35 @@ _PAGE: Final = """<!doctype html><html lang="en"><meta charset="utf-8"><title>No
 """
 
 
+class ProviderShape(msgspec.Struct, frozen=True):
+    """The identity provider."""
+
+    name: str
+    url: str
+    """Where a browser begins to sign in, perhaps relative to `/v1/`. `?page=` is the part of the dashboard's address
+    from its `#`, to which the browser then returns."""
+
+
+class SignInShape(msgspec.Struct, frozen=True):
+    """How people can sign in."""
+
+    tokens: bool
+    """Whether a token is accepted."""
+    provider: ProviderShape | None
+
+
+class SignedOutShape(msgspec.Struct, frozen=True):
+    """Where the browser also ends its session at the identity provider."""
+
+    url: str | None
+
+
+class EndedSessionsShape(msgspec.Struct, frozen=True):
+    """How many sessions were ended."""
+
+    ended: int
+
+
 class SignInRoutes:
     def __init__(self, context: Context) -> None:
         self._settings = context.services.settings
@@ -66,8 +95,8 @@ class SignInRoutes:
         provider = None
         if settings.oidc_issuer:
             url = f"{settings.public_url}{START}" if settings.public_url else START.removeprefix("/v1/")
-            provider = {"name": settings.provider_name, "url": url}
-        return answer(request, {"tokens": settings.demands_sign_in, "provider": provider}, headers=_PRIVATE)
+            provider = ProviderShape(settings.provider_name, url)
+        return answer(request, SignInShape(settings.demands_sign_in, provider), headers=_PRIVATE)
 
     @needs(Need.NOTHING)
     async def start(self, request: web.Request) -> web.Response:
@@ -151,7 +180,7 @@ class SignInRoutes:
         except ProviderError as error:
             log.warning("somebody has signed out here, but maybe not at the identity provider: %s", error)
             url = None
-        response = answer(request, {"url": url}, headers=_PRIVATE)
+        response = answer(request, SignedOutShape(url), headers=_PRIVATE)
         drop_cookie(response, base, COOKIE)
         return response
 
@@ -165,7 +194,7 @@ class SignInRoutes:
         except ProviderError as error:
             raise Problem(400, str(error)) from None
         count = await self._sessions.end_at_provider(settings.oidc_issuer, who, session, by=settings.provider_name)
-        return answer(request, {"ended": count}, headers=_PRIVATE)
+        return answer(request, EndedSessionsShape(count), headers=_PRIVATE)
 
     def _provider(self, settings: Settings) -> Provider:
         """Return the provider of these settings. Raises Problem 404."""

@@ -13,13 +13,8 @@ import yaml
 from aiohttp import web
 from openapi_spec_validator import validate
 
-from dkronpy import client
 from dkronpy.api.access import need_of
 from dkronpy.api.openapi import document
-from dkronpy.api.shapes import ExecutionShape, MemberShape
-from dkronpy.model.activity import Action, ObjectKind
-from dkronpy.model.execution import Reason, State, Trigger
-from dkronpy.model.job import JobStatus
 from tests.support.api_node import api_node
 
 METHODS = {"get", "put", "post", "patch", "delete"}
@@ -100,31 +95,19 @@ def test_every_operation_has_an_id_and_its_errors(spec: dict[str, Any]) -> None:
             assert expected <= set(operation["responses"]), (method, path)
 
 
-def test_enumerations_match_the_models(spec: dict[str, Any]) -> None:
+def test_recipients_have_the_types_of_channels(spec: dict[str, Any]) -> None:
     schemas = spec["components"]["schemas"]
-    record = schemas["ExecutionRecord"]["properties"]
-    for enum, values in (
-        (State, schemas["State"]["enum"]),
-        (Reason, record["reason"]["enum"][1:]),
-        (Trigger, record["trigger"]["enum"]),
-        (JobStatus, schemas["Job"]["properties"]["status"]["enum"]),
-        (Action, schemas["Action"]["enum"]),
-        (ObjectKind, schemas["ObjectKind"]["enum"]),
-    ):
-        assert set(enum) == set(values)
+    assert schemas["Recipient"]["properties"]["type"]["enum"] == schemas["Channel"]["properties"]["type"]["enum"]
 
 
-def test_generated_schemas_are_up_to_date() -> None:
-    shapes = run_path(str(Path(__file__).parents[3] / ".ci" / "shapes.py"))
-    hint = "run `python .ci/shapes.py`"
-    assert shapes["OPENAPI"].read_text() == shapes["openapi"](), hint
-    assert shapes["CLIENT"].read_text() == shapes["client"](), hint
+def test_no_answer_is_described_in_its_route(spec: dict[str, Any]) -> None:
+    """Fields that are listed there don't follow the code. A route may only add some to a schema, with `allOf`."""
+    for place, part in parts(spec["paths"]):
+        assert not ("/responses/" in place and place.endswith("/schema") and "properties" in part), place
 
 
-def test_executions_and_members_match_the_document(spec: dict[str, Any]) -> None:
-    schemas = spec["components"]["schemas"]
-    output = {"output", "output_truncated"}
-    assert set(ExecutionShape.__struct_fields__) - output == set(schemas["ExecutionRecord"]["properties"])
-    assert set(MemberShape.__struct_fields__) == set(schemas["Member"]["properties"])
-    assert set(client.Execution.__annotations__) - output <= set(schemas["ExecutionRecord"]["properties"])
-    assert set(client.Member.__annotations__) <= set(schemas["Member"]["properties"])
+def test_generated_files_are_up_to_date(monkeypatch: pytest.MonkeyPatch) -> None:
+    scripts = Path(__file__).parents[3] / ".ci"
+    monkeypatch.syspath_prepend(scripts)
+    for path, text in run_path(str(scripts / "shapes.py"))["generated"]().items():
+        assert path.read_text().splitlines() == text.splitlines(), f"{path.name}: run `python .ci/shapes.py`"

@@ -1,0 +1,164 @@
+"""Turns the structs that declare the API's answers into schemas of OpenAPI 3.0. `.ci/shapes.py` writes them."""
+
+from __future__ import annotations
+
+import ast
+import functools
+import inspect
+import pkgutil
+import textwrap
+from collections.abc import Iterable, Sequence
+from copy import deepcopy
+from enum import Enum
+from importlib import import_module
+from itertools import pairwise
+from types import NoneType, UnionType
+from typing import Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints, is_typeddict
+
+import msgspec
+
+import dkronpy.api
+
+Schema = dict[str, Any]
+
+PLAIN = {str: "string", int: "integer", float: "number", bool: "boolean"}
+RENAMED = {"AuditEntry": "Act"}
+"""Schemas that were published under another name than their struct has."""
+
+
+@functools.cache
+def descriptions(declaration: type) -> dict[str, str]:
+    """Return the texts below the fields of a class and its bases, or below the members of an enumeration."""
+    texts: dict[str, str] = {}
+    for base in reversed(declaration.__mro__):
+        if not base.__module__.startswith("dkronpy."):
+            continue
+        (tree,) = ast.parse(textwrap.dedent(inspect.getsource(base))).body
+        assert isinstance(tree, ast.ClassDef)
+        for field, below in pairwise(tree.body):
+            match field, below:
+                case (
+                    ast.AnnAssign(target=ast.Name(id=name)) | ast.Assign(targets=[ast.Name(id=name)]),
+                    ast.Expr(value=ast.Constant(value=str(words))),
+                ):
+                    texts[name] = " ".join(words.split())
+    return texts
+
+
+def reference(name: str) -> Schema:
+    return {"$ref": f"#/components/schemas/{name}"}
+
+
+def schema_name(shape: type) -> str:
+    name = shape.__name__.removesuffix("Shape")
+    return RENAMED.get(name, name)
+
+
+def declared_shapes() -> dict[str, type]:
+    """Return the API's structs whose names end in `Shape`, by the names of their schemas."""
+    shapes: dict[str, type] = {}
+    for module in pkgutil.walk_packages(dkronpy.api.__path__, "dkronpy.api."):
+        for name, shape in inspect.getmembers(import_module(module.name), inspect.isclass):
+            if name.endswith("Shape") and shapes.setdefault(schema_name(shape), shape) is not shape:
+                raise ValueError(f"two answers are named {name}: rename the one in {shape.__module__}")
+    return shapes
+
+
+class AnswerSchemas:
+    """Describes types, and collects in `named` the schemas to which it refers."""
+
+    def __init__(self) -> None:
+        self.named: dict[str, Schema] = {}
+
+    def add(self, names: Iterable[str]) -> None:
+        """Collect the schemas with these names, as far as structs declare them."""
+        shapes = declared_shapes()
+        for name in names:
+            if name in shapes:
+                self._schema(shapes[name])
+
+    def of_object(self, shape: type) -> Schema:
+        """Return the schema of a struct or a typed dictionary."""
+        texts = descriptions(shape)
+        keys = {} if is_typeddict(shape) else {field.name: field.encode_name for field in msgspec.structs.fields(shape)}
+        required: list[str] = []
+        properties: Schema = {}
+        for name, annotation in get_type_hints(shape, include_extras=True).items():
+            if name.startswith("__"):
+                continue
+            key = keys.get(name, name)
+            options = get_args(annotation) if get_origin(annotation) in (Union, UnionType) else (annotation,)
+            if msgspec.UnsetType not in options:
+                required.append(key)
+            properties[key] = _described(self._either(options), texts.get(name))
+        about = {"description": " ".join(shape.__doc__.split())} if shape.__doc__ else {}
+        return {"type": "object", **about, **({"required": required} if required else {}), "properties": properties}
+
+    def _schema(self, annotation: Any) -> Schema:
+        """Return the schema of a type, or a reference if that has a name."""
+        name, schema = self._named_schema(annotation)
+        if name is None:
+            return schema
+        self.named[name] = schema
+        return reference(name)
+
+    def _either(self, options: Sequence[Any]) -> Schema:
+        """Return the schema of a type that may also be None or unset. References can't be nullable, so their schemas
+        are repeated."""
+        (annotation,) = (option for option in options if option not in (NoneType, msgspec.UnsetType))
+        if NoneType not in options:
+            return self._schema(annotation)
+        _, schema = self._named_schema(annotation)
+        if "enum" in schema:
+            schema["enum"].append(None)
+        return {**schema, "nullable": True} if "type" in schema else schema
+
+    def _named_schema(self, annotation: Any) -> tuple[str | None, Schema]:
+        """Return the name of a type's schema, if it has one, and the schema."""
+        if get_origin(annotation) is Annotated:
+            inner, *notes = get_args(annotation)
+            name, schema = self._named_schema(inner)
+            for note in notes:
+                name = note.title or name
+                more = {
+                    "pattern": note.pattern,
+                    "minimum": note.ge,
+                    "maximum": note.le,
+                    "description": note.description,
+                }
+                schema |= {key: value for key, value in more.items() if value is not None}
+                schema |= deepcopy(note.extra_json_schema or {})
+            return name, schema
+        if isinstance(annotation, msgspec.StructMeta):
+            return schema_name(annotation), self.of_object(annotation)
+        return None, self._unnamed_schema(annotation)
+
+    def _unnamed_schema(self, annotation: Any) -> Schema:
+        origin, arguments = get_origin(annotation), get_args(annotation)
+        if origin in (Union, UnionType):
+            return self._either(arguments)
+        if origin in (list, tuple, Sequence):
+            return {"type": "array", "items": self._schema(arguments[0])}
+        if origin is dict:
+            return {"type": "object", **self._entries(*arguments)}
+        if origin is Literal:
+            return {"type": "string", "enum": [*arguments]}
+        if annotation in (Any, msgspec.Raw):
+            return {}
+        if issubclass(annotation, Enum):
+            return {"type": "string", "enum": [member.value for member in annotation]}
+        return {"type": PLAIN[annotation]}
+
+    def _entries(self, keys: Any, values: Any) -> Schema:
+        """Describe what a dictionary has. Its keys are any texts, or some members of an enumeration."""
+        if keys is str:
+            return {} if values is Any else {"additionalProperties": self._schema(values)}
+        texts = descriptions(keys)
+        return {"properties": {key.value: _described(self._schema(values), texts.get(key.name)) for key in keys}}
+
+
+def _described(schema: Schema, text: str | None) -> Schema:
+    """Add a description. One that stands beside a reference would be ignored."""
+    if text is None:
+        return schema
+    return {**({"allOf": [schema]} if "$ref" in schema else schema), "description": text}

@@ -1,0 +1,111 @@
+"""Turns the schemas of answers into the client's typed dictionaries. `.ci/shapes.py` writes them.
+
+Each name in `dkronpy.client.__all__` that a schema has becomes a type. Other objects are plain dictionaries."""
+
+from __future__ import annotations
+
+import keyword
+import textwrap
+from collections.abc import Mapping
+
+from answer_schemas import PLAIN, Schema
+
+from dkronpy import client
+
+WIDTH = 120
+HEAD = '''"""The API's objects as typed dictionaries, which keep fields that only newer servers know.
+
+Times are in RFC 3339. .ci/shapes.py writes this file from the structs in `dkronpy.api`: don't edit it."""
+
+from __future__ import annotations
+
+from typing import Any, NotRequired, TypedDict
+'''
+SOURCES = {
+    "BackfillAnswer": ("BackfillChoice",),
+    "Execution": ("Execution", "ExecutionRecord"),
+    "Token": ("Token", "NewToken"),
+}
+"""Types that stand for other schemas than the one of their name. The first says which fields are required."""
+_PLAIN = {name: kind.__name__ for kind, name in PLAIN.items()}
+
+
+class ClientTypes:
+    def __init__(self, schemas: Mapping[str, Schema]) -> None:
+        self._schemas = schemas
+        wanted = [name for name in client.__all__ if name in SOURCES or name in schemas]
+        self._sources = {name: SOURCES.get(name, (name,)) for name in wanted if name not in vars(client)}
+        self._types = {source: name for name, sources in self._sources.items() for source in sources}
+        """The names of the types by those of their schemas."""
+
+    def module(self) -> str:
+        """Return the text of dkronpy/client/shapes.py."""
+        bases, classes = zip(*map(self._declarations, self._sources), strict=True)
+        return "\n\n".join([f"{HEAD}\n{''.join(bases)}", *classes])
+
+    def _declarations(self, name: str) -> tuple[str, str]:
+        """Return a base class for the fields of a type that can't be attributes, if it has any, and its class."""
+        schemas = [self._schemas[source] for source in self._sources[name]]
+        parts = [part for schema in schemas for part in self._parts(schema)]
+        required = {field for part in self._parts(schemas[0]) for field in part.get("required", ())}
+        fields = {field: schema for part in parts for field, schema in part["properties"].items()}
+        keywords: list[str] = []
+        lines = [*_docstring(schemas[0]), ""]
+        for field, schema in fields.items():
+            annotation = self._type(schema) if field in required else f"NotRequired[{self._type(schema)}]"
+            if keyword.iskeyword(field):
+                keywords.append(f'"{field}": {annotation}')
+            else:
+                lines += [f"    {field}: {annotation}", *_docstring(schema)]
+        base, body = f"_{name}Keywords", "\n".join(lines).lstrip("\n")
+        if not keywords:
+            return "", f"class {name}(TypedDict):\n{body}\n"
+        return f'{base} = TypedDict("{base}", {{{", ".join(keywords)}}})\n', f"class {name}({base}):\n{body}\n"
+
+    def _parts(self, schema: Schema) -> list[Schema]:
+        """Return the schemas that a schema joins or refers to, or else itself."""
+        if "$ref" in schema:
+            return self._parts(self._schemas[_target(schema)])
+        return [part for joined in schema["allOf"] for part in self._parts(joined)] if "allOf" in schema else [schema]
+
+    def _type(self, schema: Schema) -> str:
+        if "$ref" in schema:
+            return self._types.get(_target(schema)) or self._type(self._schemas[_target(schema)])
+        if "allOf" in schema:
+            (described,) = schema["allOf"]
+            return self._type(described)
+        match schema.get("type"):
+            case None:
+                return "Any"
+            case "array":
+                annotation = f"list[{self._type(schema['items'])}]"
+            case "object":
+                annotation = self._object_type(schema)
+            case plain:
+                annotation = _PLAIN[plain]
+        return f"{annotation} | None" if schema.get("nullable") else annotation
+
+    def _object_type(self, schema: Schema) -> str:
+        if "additionalProperties" in schema:
+            return f"dict[str, {self._type(schema['additionalProperties'])}]"
+        properties = schema.get("properties", {})
+        for source, name in self._types.items():  # a nullable object repeats its schema instead of referring to it
+            if properties and properties == self._schemas[source].get("properties"):
+                return name
+        kinds = {_PLAIN.get(value.get("type"), "Any") for value in properties.values()}
+        return f"dict[str, {kinds.pop() if len(kinds) == 1 else 'Any'}]"
+
+
+def _target(reference: Schema) -> str:
+    return reference["$ref"].rpartition("/")[2]
+
+
+def _docstring(schema: Schema) -> list[str]:
+    """Return the lines that describe a type or a field, with the values that it can have."""
+    values = ", ".join(f"`{value}`" if value else "empty" for value in schema.get("enum", ()) if value is not None)
+    text = " ".join(filter(None, (schema.get("description"), values and f"Values: {values}.")))
+    if not text:
+        return []
+    return textwrap.wrap(
+        f'"""{text}"""', WIDTH, initial_indent="    ", subsequent_indent="    ", break_on_hyphens=False
+    )
