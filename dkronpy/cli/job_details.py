@@ -67,7 +67,7 @@ def job_fields(job: Job, now: datetime) -> list[Field]:
         Field("Executor", job["executor"]),
         *(Field(f"  {key}", value.rstrip("\n")) for key, value in (job["executor_config"] or {}).items()),
         *(Field(f"Processor {name}", pairs(config) or "on") for name, config in (job["processors"] or {}).items()),
-        *(Field(f"Parameter {found['name']}", _parameter(found)) for found in job.get("parameters", ())),
+        *(Field(f"Parameter {each['name']}", _parameter(each)) for each in job.get("parameters", ())),
         *_limits(job),
         Field("Dependents", ", ".join(job["dependent_jobs"] or ())),
         Field("Ephemeral", "yes: deleted after its first success" if job["ephemeral"] else ""),
@@ -75,6 +75,7 @@ def job_fields(job: Job, now: datetime) -> list[Field]:
         Field("Expires at", both(job["expires_at"])),
         Field("Created", both(job["created_at"])),
         Field("Changed", both(job["updated_at"]) if job["updated_at"] != job["created_at"] else ""),
+        Field("Notes", job.get("notes", "").strip()),
     ]
 
 
@@ -114,11 +115,12 @@ def _limits(job: Job) -> Iterator[Field]:
 
 
 def _notified(notify: dict[str, Any]) -> str:
-    """Return who is told about the job, and of what; empty if that is left to the channels."""
-    if not notify or notify["to"] is None:
+    """Return who is told about the job, and of what."""
+    if not notify:
         return ""
+    who = "matching or default channels" if notify["to"] is None else ", ".join(notify["to"]) or "nobody"
     every = f", again after {notify['every']}" if notify["every"] != "0s" else ""
-    return f"{', '.join(notify['to']) or 'nobody'}: {', '.join(notify['on'])}{every}"
+    return f"{who}: {', '.join(notify['on'])}{every}"
 
 
 def _parameter(parameter: dict[str, Any]) -> str:
