@@ -1,4 +1,4 @@
-"""Appends each act that this server records to a file, or sends it to syslog, for those who must archive them."""
+"""Archives each audit entry of this server: appends it to a file, or sends it to syslog."""
 
 from __future__ import annotations
 
@@ -24,16 +24,16 @@ from dkronpy.reports.processors.syslog import connected, local_header, send
 log = logging.getLogger(__name__)
 
 KEPT: Final = 100_000
-"""How many acts wait in memory while they can't be written."""
+"""How many entries wait in memory while they can't be written."""
 AGAIN: Final = 1.0
 """Seconds until a failed write is repeated."""
 PATIENCE: Final = 10.0
-"""Seconds that a syslog daemon has to take the acts."""
+"""Seconds that a syslog daemon has to take the entries."""
 _AT_ONCE: Final = 500
 _NOTICE, _WARNING = 10 << 3 | 5, 10 << 3 | 4
-"""The facility authpriv, for acts that were allowed and for refusals."""
+"""The facility authpriv, for entries that were allowed and for refusals."""
 
-_Entry = tuple[str, AuditEntry]
+_Waiting = tuple[str, AuditEntry]
 
 
 class ActivityLog:
@@ -42,11 +42,11 @@ class ActivityLog:
     def __init__(self, target: str, node: str) -> None:
         self._target = target
         self._node = node
-        self._waiting = deque[_Entry]()
+        self._waiting = deque[_Waiting]()
         self._lost = 0
         self._news = asyncio.Event()
         self.fault: str | None = None
-        """Why acts can't be written now."""
+        """Why entries can't be written now."""
 
     def check(self) -> None:
         """Raise StartError if the file can't be written."""
@@ -60,16 +60,16 @@ class ActivityLog:
     def _is_file(self) -> bool:
         return self._target != SYSLOG and "://" not in self._target
 
-    def add(self, id: str, act: AuditEntry) -> None:
-        """Write an act soon."""
+    def add(self, id: str, entry: AuditEntry) -> None:
+        """Write an entry soon."""
         if len(self._waiting) >= KEPT:
             self._waiting.popleft()
             self._lost += 1
-        self._waiting.append((id, act))
+        self._waiting.append((id, entry))
         self._news.set()
 
     async def run(self) -> None:
-        """Write acts until cancelled, and then those that are left."""
+        """Write entries until cancelled, and then those that are left."""
         failures = FirstFailure(log)
         try:
             while True:
@@ -100,7 +100,7 @@ class ActivityLog:
             part = [self._waiting[n] for n in range(min(len(self._waiting), _AT_ONCE))]
             lost = self._lost
             if self._is_file:
-                await asyncio.to_thread(_append, self._target, b"".join(self._line(*entry) + b"\n" for entry in part))
+                await asyncio.to_thread(_append, self._target, b"".join(self._line(*each) + b"\n" for each in part))
             else:
                 async with asyncio.timeout(PATIENCE):
                     await self._send(part)
@@ -110,16 +110,16 @@ class ActivityLog:
                 log.error("%d acts are not in %s: it could not be written for too long", self._lost, self._target)
                 self._lost = 0
 
-    def _line(self, id: str, act: AuditEntry) -> bytes:
-        return msgspec.json.encode({**msgspec.to_builtins(act_shape(id, act)), "node": self._node})
+    def _line(self, id: str, entry: AuditEntry) -> bytes:
+        return msgspec.json.encode({**msgspec.to_builtins(act_shape(id, entry)), "node": self._node})
 
-    async def _send(self, part: list[_Entry]) -> None:
+    async def _send(self, part: list[_Waiting]) -> None:
         with await connected("" if self._target == SYSLOG else self._target) as connection:
             local = connection.family == socket.AF_UNIX
-            for id, act in part:
-                priority = _NOTICE if act.allowed else _WARNING
-                header = f"{local_header(priority)}activity: " if local else _header(priority, act.at)
-                await send(connection, header, [self._line(id, act).decode()])
+            for id, entry in part:
+                priority = _NOTICE if entry.allowed else _WARNING
+                header = f"{local_header(priority)}activity: " if local else _header(priority, entry.at)
+                await send(connection, header, [self._line(id, entry).decode()])
 
 
 def _header(priority: int, at: int) -> str:

@@ -174,8 +174,8 @@ class Agent:
 
     def _warnings(self) -> list[str]:
         """Return the faults to expect soon."""
-        found = self._certificates.warnings()
-        return found if self._server is None else [*found, *self._server.warnings()]
+        warnings = self._certificates.warnings()
+        return warnings if self._server is None else [*warnings, *self._server.warnings()]
 
     def _faults(self) -> Faults:
         """Return what is wrong with this node now."""

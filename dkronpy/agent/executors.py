@@ -39,7 +39,7 @@ class Executors:
     @property
     def runnable(self) -> Sequence[str]:
         """The names of the executors that this node can and may run, sorted."""
-        return sorted(name for name, found in self._installed.items() if not found.missing and self._allowed(name))
+        return sorted(name for name, each in self._installed.items() if not each.missing and self._allowed(name))
 
     @property
     def announced(self) -> Sequence[str]:
@@ -49,7 +49,7 @@ class Executors:
     @property
     def of_packages(self) -> Sequence[Description]:
         """Those that don't come with dkronpy, so that servers may not know them."""
-        return [found.description for found in self._installed.values() if found.description.package]
+        return [executor.description for executor in self._installed.values() if executor.description.package]
 
     def look_again(self) -> None:
         """Look now."""

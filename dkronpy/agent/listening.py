@@ -64,7 +64,7 @@ async def listen(stack: AsyncExitStack, app: web.Application, host: str, port: i
         raise StartError(f"can't listen on {host}:{port}: {error.strerror or error}") from error
 
 
-# ---- The certificates of a node: those for other nodes, and a server's for the callers of its API.
+# ---- Certificates: those for other nodes, and a server's for the callers of its API.
 
 
 class Certificates:
@@ -87,25 +87,25 @@ class Certificates:
                 self.api = ApiTls(files)
         except BadCertificate as error:
             raise StartError(str(error)) from error
-        self._used = [found for found in (self.rpc, self.api) if found is not None]
+        self._used = [certificate for certificate in (self.rpc, self.api) if certificate is not None]
 
     def gauges(self) -> list[CertificateGauge]:
         """Return the metrics of the certificates."""
         ports = {"rpc": self.rpc, "http": self.api}
-        return [CertificateGauge(port, found.seconds_left) for port, found in ports.items() if found is not None]
+        return [CertificateGauge(port, used.seconds_left) for port, used in ports.items() if used is not None]
 
     def faults(self) -> list[str]:
         """Return what is wrong now."""
-        return [fault for found in self._used for fault in found.faults()]
+        return [fault for certificate in self._used for fault in certificate.faults()]
 
     def warnings(self) -> list[str]:
         """Return the faults to expect soon, and what is left to do."""
-        return [warning for found in self._used for warning in found.warnings()]
+        return [warning for certificate in self._used for warning in certificate.warnings()]
 
     def expiring(self) -> list[str]:
         """Return the faults to expect soon."""
-        return [warning for found in self._used for warning in found.expiring()]
+        return [warning for certificate in self._used for warning in certificate.expiring()]
 
     def parts(self) -> list[Callable[[], Coroutine[Any, Any, None]]]:
         """Return what looks for renewed files, each until cancelled."""
-        return [found.watch for found in self._used]
+        return [certificate.watch for certificate in self._used]

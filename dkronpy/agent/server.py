@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import logging
 import random
 import time
 from collections.abc import Callable, Coroutine, Mapping, Sequence
@@ -20,20 +19,10 @@ from dkronpy.api import app as api
 from dkronpy.api.channels import channel_faults
 from dkronpy.api.context import Cluster, Services
 from dkronpy.api.job_json import JobJson
-from dkronpy.catalog.accounts import Roles, Sessions, Tokens
-from dkronpy.catalog.audit import ArchivedStore, Auditor, unarchived
-from dkronpy.catalog.calendars import Calendars
-from dkronpy.catalog.channels import Channels
-from dkronpy.catalog.concurrency_groups import ConcurrencyGroups
-from dkronpy.catalog.controls import Alarms, Controls, Sources
-from dkronpy.catalog.external_runs import Pings, Records
-from dkronpy.catalog.jobs import Jobs
+from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.links import Links
 from dkronpy.catalog.mirror import Mirror, Versioned
-from dkronpy.catalog.output_feed import OutputFeed
-from dkronpy.catalog.requests import Backfills, Requests
-from dkronpy.catalog.secrets import Sealing, Secrets
+from dkronpy.catalog.secrets import Sealing
 from dkronpy.config import Backend, JobDirRemove, Settings
 from dkronpy.dsari.job_watcher import JobWatcher
 from dkronpy.dsari.trigger_watcher import TriggerDirectory, TriggerWatcher
@@ -55,16 +44,11 @@ from dkronpy.node.node import Node
 from dkronpy.notify.messenger import Messenger
 from dkronpy.rpc.channel import Keys as RpcKeys
 from dkronpy.rpc.dialer import Dialer
-from dkronpy.store.contract import Store, StoreError
+from dkronpy.store.contract import StoreError
 from dkronpy.store.monitored import MonitoredStore
-
-log = logging.getLogger(__name__)
 
 COMPARING = 1.0
 """Seconds that other servers have to answer a comparison of clocks before this one decides anything."""
-
-SEALING = 10.0
-"""Seconds between checks whether the cluster's key has changed."""
 
 
 class Server:
@@ -98,55 +82,30 @@ class Server:
         self._clocks = Clocks()
         where = at_start.activity_log
         self._activity_log = ActivityLog(where, at_start.node_name) if where else None
-        store: Store = self._store
-        archive = unarchived
-        if self._activity_log is not None:
-            archive = self._activity_log.add
-            store = ArchivedStore(store, self._keys, archive)
-        catalog = store, self.mirror, self._keys, self._cluster_time
-        self._jobs = Jobs(*catalog)
-        self._requests = Requests(*catalog)
-        self._backfills = Backfills(*catalog)
-        self._calendars = Calendars(*catalog)
         self._own_key: tuple[bytes, ...] = ()
-        sealing = Sealing(self._sealing_keys, lambda: self._own_key)
-        self._channels = Channels(*catalog, sealing)
-        self._secrets = Secrets(*catalog, sealing)
-        self._messenger = Messenger(
-            settings, self.mirror, self._history, self._jobs.edits, self._channels.opened, time.time_ns
+        self._catalog = catalog = Catalog(
+            self._store,
+            self.mirror,
+            self._history,
+            self._cluster_time,
+            Sealing(self._sealing_keys, lambda: self._own_key),
+            None if self._activity_log is None else self._activity_log.add,
         )
-        self._groups = ConcurrencyGroups(*catalog)
-        self._controls = Controls(*catalog)
-        self._acts = Auditor(self._store, self.mirror, self._keys, self._cluster_time, archive)
-        self._links = Links(store, self.mirror, self._keys, self._requests, self._cluster_time)
-        self._sessions = Sessions(*catalog)
-        self._roles = Roles(*catalog)
-        self._tokens = Tokens(*catalog)
+        self._messenger = Messenger(
+            settings, self.mirror, self._history, catalog.jobs.edits, catalog.channels.opened, time.time_ns
+        )
         self.job_directory: JobWatcher | None = None
         if at_start.job_dir is not None:
-            sources = Sources(self._store, self.mirror, self._keys, time.time_ns)
-            directory = JobWatcher(
-                at_start.job_dir.absolute(),
-                at_start.node_name,
-                self.mirror,
-                self._jobs,
-                self._groups,
-                sources,
-                self._cluster_time,
-                delete=at_start.job_dir_remove is JobDirRemove.DELETE,
-            )
+            delete = at_start.job_dir_remove is JobDirRemove.DELETE
+            directory = JobWatcher(at_start.job_dir.absolute(), at_start.node_name, catalog, delete=delete)
             metrics.registry.register(JobDirectoryGauges(lambda: directory.report))
             self.job_directory = directory
-        self._feed = OutputFeed()
-        self._records = Records(*catalog, self._history, self._feed)
-        self._pings = Pings(*catalog, self._records)
         self.trigger_files = TriggerWatcher(
             TriggerDirectory(at_start.trigger_dir),
             at_start.node_name,
             self._store,
             self.mirror,
-            self._keys,
-            self._requests,
+            catalog.requests,
             self._cluster_time,
         )
         self._failure_log = FailureLog()
@@ -217,9 +176,8 @@ class Server:
             store=self._store,
             keys=self._keys,
             mirror=self.mirror,
-            jobs=self._jobs,
+            catalog=self._catalog,
             history=self._history,
-            feed=self._feed,
             metrics=self._metrics,
             failure_log=self._failure_log,
             settings=self._settings,
@@ -230,7 +188,6 @@ class Server:
             notify_after=self._settings().notify_after,
             send=self._messenger.attempt,
             holds_lease=lambda: self.leadership.holds_lease,
-            secret=self._secrets.opened,
             compare_clock=self._check_clock,
         )
         self._term = LeaderTerm(resources, epoch, self._node, self._dialer, self._rpc_keys, self._changed)
@@ -243,11 +200,11 @@ class Server:
 
     def leader(self) -> str | None:
         """Return the name of the leader, as far as this server knows."""
+        here, epoch = self._settings().node_name, self.mirror.epoch
         if self.leading():
-            return self._settings().node_name
-        held = self.mirror.epoch
+            return here
         fresh = self.shared and self._claims.fresh(time.monotonic(), LEASE)
-        return held.value.node if held is not None and fresh and held.value.node != self._settings().node_name else None
+        return epoch.value.node if epoch is not None and fresh and epoch.value.node != here else None
 
     def leading(self) -> bool:
         """Whether this server leads and is ready to decide."""
@@ -277,25 +234,10 @@ class Server:
             Services(
                 settings=self._settings,
                 mirror=self.mirror,
-                jobs=self._jobs,
-                requests=self._requests,
-                records=self._records,
-                pings=self._pings,
-                backfills=self._backfills,
-                links=self._links,
-                calendars=self._calendars,
-                channels=self._channels,
-                secrets=self._secrets,
+                catalog=self._catalog,
                 messenger=self._messenger,
-                groups=self._groups,
-                controls=self._controls,
-                acts=self._acts,
-                sessions=self._sessions,
-                roles=self._roles,
-                tokens=self._tokens,
                 history=self._history,
                 cluster=cluster,
-                feed=self._feed,
                 metrics=self._metrics,
                 now=time.time_ns,
                 faults=issues,
@@ -331,20 +273,19 @@ class Server:
             expiring=expiring,
             now=self._cluster_time,
         )
-        alarms = Alarms(self._store, self.mirror, self._keys, self._cluster_time)
-        return Watchdog(surroundings, alarms, self._messenger.attempt, broadcast)
+        return Watchdog(surroundings, self._catalog.alarms, self._messenger.attempt, broadcast)
 
     def warnings(self) -> list[str]:
         """Return the faults that don't keep this server from working, or not yet."""
         store = [] if self._store.failure is None else [f"calls to the store fail: {self._store.failure}"]
         archive = [] if self._activity_log is None or self._activity_log.fault is None else [self._activity_log.fault]
-        channels = channel_faults(self.mirror, self._channels, self._settings())
+        channels = channel_faults(self.mirror, self._catalog.channels, self._settings())
         processors = [
             f"jobs have the processor {name}, which this server lacks: install its package on every server"
             for name in sorted(self.mirror.processors)
             if not is_known(name)
         ]
-        return store + archive + channels + processors + self._secrets.faults()
+        return store + archive + channels + processors + self._catalog.secrets.faults()
 
     # ---- background work
 
@@ -354,14 +295,11 @@ class Server:
         parts = [
             self.mirror.run,
             self._prune,
-            self._keep_acts,
+            self._keep_audit_log,
             self._index_outputs,
             self._watch_trigger_files,
             self._compare_clocks,
-            self._seal_again,
-            self._acts.run,
-            self._sessions.uses.run,
-            self._tokens.uses.run,
+            self._run_catalog,
         ]
         return [*parts, *optional]
 
@@ -369,16 +307,8 @@ class Server:
         await self.mirror.loaded.wait()
         await self.trigger_files.run()
 
-    async def _seal_again(self) -> None:
-        """Encrypt the secrets in the store with the cluster's newest key while this server leads, until cancelled."""
-        while True:
-            await asyncio.sleep(SEALING)
-            if self.leading():
-                try:
-                    await self._channels.seal_again()
-                    await self._secrets.seal_again()
-                except StoreError as error:
-                    log.warning("secrets are still encrypted with an old key: %s", error)
+    async def _run_catalog(self) -> None:
+        await self._catalog.run(self.leading)
 
     def _cluster_time(self) -> int:
         """Return the time (ns) that the servers agree on. Writes are dated with it, because a job's definition is valid
@@ -408,7 +338,7 @@ class Server:
     async def _index_outputs(self) -> None:
         await index_outputs(self._history, self.leading)
 
-    async def _keep_acts(self) -> None:
+    async def _keep_audit_log(self) -> None:
         """Move the audit log to the history while this server leads, until cancelled."""
         keeper = AuditKeeper(self._store, self.mirror, self._history.acts, self._settings().retention_activity)
         await keeper.run(self.leading)

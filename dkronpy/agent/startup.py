@@ -1,4 +1,4 @@
-"""What a node needs to start: its directory and ports, its identity, the way into the cluster, and statsd."""
+"""What a node needs to start, on its machine and in the cluster."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from dkronpy.model.units import SECOND
 
 log = logging.getLogger(__name__)
 
-# ---- What a node needs for itself on its machine: the data directory and the ports.
+# ---- The data directory and the ports.
 
 
 class StartError(Exception):
@@ -161,8 +161,8 @@ async def _retry(gossip: Joiner, addresses: Sequence[tuple[str, int]], interval:
 
 def statsd_sinks(settings: Settings) -> list[Statsd]:
     """Return a sink for each statsd server in the settings."""
-    found: list[Statsd] = []
+    sinks: list[Statsd] = []
     for address, tags in ((settings.statsd_addr, None), (settings.dog_statsd_addr, settings.dog_statsd_tags)):
         if address is not None:
-            found.append(Statsd(address.host, address.port, settings.node_name, tags))
-    return found
+            sinks.append(Statsd(address.host, address.port, settings.node_name, tags))
+    return sinks

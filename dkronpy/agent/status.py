@@ -50,10 +50,10 @@ class Health:
 
     def check(self, now: float) -> None:
         """Update `issues`. `now` is in seconds of a monotonic clock."""
-        found = {part: faults for part, faults in self._faults().items() if faults}
-        self._since = {part: self._since.get(part, now) for part in found}
+        current = {part: faults for part, faults in self._faults().items() if faults}
+        self._since = {part: self._since.get(part, now) for part in current}
         lasting = [part for part, since in self._since.items() if now - since >= PATIENCE]
-        self.issues = [fault for part in lasting for fault in found[part]]
+        self.issues = [fault for part in lasting for fault in current[part]]
         if not self._logged.issuperset(lasting):
             log.error("unhealthy: %s", "; ".join(self.issues))
         elif self._logged and not lasting:
@@ -111,7 +111,7 @@ async def log_cluster(mirror: Mirror, jobs: JobJson, now: int) -> None:
     flying = [run for run in runs if run.state is not State.QUEUED]
     waiting = [run for run in runs if run.state is State.QUEUED]
     coming = [(time, job, Trigger.SCHEDULE) for time, job in await jobs.upcoming()]
-    coming += [(held.value.at, job, held.value.kind) for (job, _), held in mirror.triggers.items()]
+    coming += [(trigger.value.at, job, trigger.value.kind) for (job, _), trigger in mirror.triggers.items()]
     paused = "; all scheduling is paused" if mirror.pause is not None and mirror.pause.value.holds else ""
     log.info("%d in flight, %d waiting, %d to come%s", len(flying), len(waiting), len(coming), paused)
 
@@ -120,8 +120,8 @@ async def log_cluster(mirror: Mirror, jobs: JobJson, now: int) -> None:
     def places(run: Execution) -> str:
         if not (name := run.concurrency_group):
             return ""
-        held = mirror.concurrency_groups.get(name)
-        return f"; {taken[name]} of {UNDEFINED if held is None else held.value.max} places in {name} are taken"
+        group = mirror.concurrency_groups.get(name)
+        return f"; {taken[name]} of {UNDEFINED if group is None else group.value.max} places in {name} are taken"
 
     _log(flying, lambda run: (run.job, run.id, f"{_progress(run, now)}{places(run)}"))
     _log(waiting, lambda run: (run.job, run.id, _wait(run, now)))

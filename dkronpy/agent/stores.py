@@ -21,7 +21,7 @@ from dkronpy.store.contract import Store, StoreAccess, StoreError, StoreOptions
 
 log = logging.getLogger(__name__)
 
-# ---- Makes the store and the history that the settings name.
+# ---- Making the ones that the settings name.
 #
 # Each store is a folder in `dkronpy/store`, named after its `--backend`. Its `store.py` has a function
 # `create(options)`. Each kind of history is a folder in `dkronpy/history`, named after its extra. Its `history.py` has

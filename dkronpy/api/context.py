@@ -13,19 +13,8 @@ from dkronpy.api.answers import no_job
 from dkronpy.api.execution_reader import ExecutionReader
 from dkronpy.api.job_json import JobJson
 from dkronpy.api.streams import Streams
-from dkronpy.catalog.accounts import Roles, Sessions, Tokens
-from dkronpy.catalog.audit import Auditor
-from dkronpy.catalog.calendars import Calendars
-from dkronpy.catalog.channels import Channels
-from dkronpy.catalog.concurrency_groups import ConcurrencyGroups
-from dkronpy.catalog.controls import Controls
-from dkronpy.catalog.external_runs import Pings, Records
-from dkronpy.catalog.jobs import Jobs
-from dkronpy.catalog.links import Links
+from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.mirror import Mirror, Versioned
-from dkronpy.catalog.output_feed import OutputFeed
-from dkronpy.catalog.requests import Backfills, Requests
-from dkronpy.catalog.secrets import Secrets
 from dkronpy.config import Settings
 from dkronpy.gossip.gossip import KeyReport
 from dkronpy.history.contract import History
@@ -94,25 +83,10 @@ class Services:
 
     settings: Callable[[], Settings]
     mirror: Mirror
-    jobs: Jobs
-    requests: Requests
-    records: Records
-    pings: Pings
-    backfills: Backfills
-    links: Links
-    calendars: Calendars
-    channels: Channels
-    secrets: Secrets
+    catalog: Catalog
     messenger: Messenger
-    groups: ConcurrencyGroups
-    controls: Controls
-    acts: Auditor
-    sessions: Sessions
-    roles: Roles
-    tokens: Tokens
     history: History
     cluster: Cluster
-    feed: OutputFeed
     metrics: Metrics
     now: Callable[[], int]
     faults: Callable[[], Sequence[str]]
@@ -121,12 +95,12 @@ class Services:
     sources: Callable[[], Sequence[SourceReport]]
 
 
-# ---- The objects that all resources of the API share.
+# ---- What the API builds from them.
 
 
 @dataclass(frozen=True, slots=True)
 class Context:
-    """The agent's services, and the shared objects that the API builds from them."""
+    """Each resource gets the same context."""
 
     services: Services
     job_json: JobJson
@@ -152,21 +126,21 @@ class Context:
     @property
     def calendars(self) -> dict[str, Calendar]:
         """The existing calendars, by name."""
-        held = self.services.mirror.calendars
-        return {name: found for name in sorted(held) if (found := held[name].value.calendar) is not None}
+        records = self.services.mirror.calendars
+        return {name: calendar for name in sorted(records) if (calendar := records[name].value.calendar) is not None}
 
     def jobs(self, request: web.Request) -> list[Versioned[Job]]:
         """Return the jobs that the request's caller may see, sorted by name."""
-        found, visibility = self.job_json.jobs(), self.visibility(request)
-        return found if visibility.unlimited else [held for held in found if held.value.name in visibility.jobs]
+        jobs, visibility = self.job_json.jobs(), self.visibility(request)
+        return jobs if visibility.unlimited else [job for job in jobs if job.value.name in visibility.jobs]
 
-    def job_body(self, request: web.Request, held: Versioned[Job]) -> bytes:
+    def job_body(self, request: web.Request, job: Versioned[Job]) -> bytes:
         """Return the JSON of a job as the request's caller may see it."""
-        return self.job_json.body(held, self.visibility(request).hidden_dependents(held.value.name))
+        return self.job_json.body(job, self.visibility(request).hidden_dependents(job.value.name))
 
-    def held(self, name: str) -> Versioned[Job]:
+    def job(self, name: str) -> Versioned[Job]:
         """Return the job of that name. Raises Problem 404."""
-        held = self.services.mirror.jobs.get(name)
-        if held is None:
+        job = self.services.mirror.jobs.get(name)
+        if job is None:
             raise no_job(name)
-        return held
+        return job

@@ -1,4 +1,4 @@
-"""Writes roles, tokens and sessions."""
+"""Who may use the API: roles, tokens and sessions."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from typing import Final, Generic, TypeVar
 
 from msgspec.structs import replace
 
-from dkronpy.catalog.keys import Keys, RecordKind, encode
+from dkronpy.catalog.keys import RecordKind, encode
 from dkronpy.catalog.mirror import Change, Mirror
-from dkronpy.catalog.writing import HasDependents, JobError, NameTaken, Writer, guard
+from dkronpy.catalog.writing import HasDependents, JobError, NamedRecords, NameTaken, Writer, first_names, guard
 from dkronpy.model.access import BUILT_IN, Role
 from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.credentials import TokenRecord, WebSession, digest_of, new_token
@@ -35,10 +35,8 @@ _PAUSE: Final = 5.0
 class Uses(Writer, Generic[Used]):
     """The uses of the records of one kind."""
 
-    def __init__(
-        self, store: Store, mirror: Mirror, keys: Keys, now: Callable[[], int], kind: RecordKind[str, Used]
-    ) -> None:
-        super().__init__(store, mirror, keys, now)
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int], kind: RecordKind[str, Used]) -> None:
+        super().__init__(store, mirror, now)
         self._kind = kind
         self._last: dict[str, tuple[int, str]] = {}
         """The last use of each record, as time (ns) and address, until it is written."""
@@ -59,9 +57,9 @@ class Uses(Writer, Generic[Used]):
     async def write(self) -> None:
         """Write the last use of each record, unless another one was stored in the last minutes. Raises StoreError."""
         for id, use in [*self._last.items()]:
-            held = self._mirror.get(self._kind, id)
-            if held is not None:
-                if self._now() - held.value.used < APART:
+            record = self._mirror.get(self._kind, id)
+            if record is not None:
+                if self._now() - record.value.used < APART:
                     continue
                 await self._update(self._kind, id, functools.partial(_with_use, *use))
             if self._last[id] == use:
@@ -77,11 +75,14 @@ def _with_use(at: int, address: str, record: Used | None) -> Used | None:
 
 # ---- The roles that administrators define, beside those that are built in.
 
-_SHOWN: Final = 10
-"""The most tokens that an error names."""
 
+class Roles(NamedRecords[Role]):
+    _audited_as = ObjectKind.ROLE
 
-class Roles(Writer):
+    @property
+    def _kind(self) -> RecordKind[str, Role]:
+        return self._keys.role
+
     async def put(self, role: Role, *, by: str) -> tuple[Role | None, Role]:
         """Write a role that is not built in. Return the old and the new one."""
 
@@ -89,34 +90,25 @@ class Roles(Writer):
             new = replace(role, since=self._now(), by=by)
             return new if old is None or old.document() != new.document() else old
 
-        return await self._update(
-            self._keys.role, role.name, make, lambda old, new: self._edit(by, ObjectKind.ROLE, role.name, old, new)
-        )
+        return await self._put(role.name, make, by=by)
 
     async def delete(self, name: str, *, by: str) -> Role | None:
         """Delete a role, and return it as it was; None if there is none. Raises HasDependents if tokens have it."""
 
-        def make(_: Role | None) -> None:
-            users = [token for token, held in sorted(self._mirror.tokens.items()) if held.value.has(name)]
-            if users:
-                more = f" and {len(users) - _SHOWN} more" if len(users) > _SHOWN else ""
-                raise HasDependents(
-                    "tokens", f"tokens have role {name!r}: {', '.join(users[:_SHOWN])}{more}; revoke them first"
-                )
+        def check(_: Role | None) -> None:
+            if users := sorted(user for user, token in self._mirror.tokens.items() if token.value.has(name)):
+                raise HasDependents("tokens", f"tokens have role {name!r}: {first_names(users)}; revoke them first")
 
-        old, _ = await self._update(
-            self._keys.role, name, make, lambda old, _: self._edit(by, ObjectKind.ROLE, name, old, None)
-        )
-        return old
+        return await self._delete(name, check, by=by)
 
 
 def all_roles(mirror: Mirror) -> dict[str, Role]:
     """Return every role by name, the built-in ones first."""
-    stored = {name: held.value for name, held in sorted(mirror.roles.items())}
+    stored = {name: role.value for name, role in sorted(mirror.roles.items())}
     return {**BUILT_IN, **{name: role for name, role in stored.items() if name not in BUILT_IN}}
 
 
-# ---- Tokens that administrators make, and when they were last used.
+# ---- Tokens that administrators make.
 
 REMEMBERED: Final = parse_duration("30d")
 """How long (ns) the record of a revoked token stays, so that its users are told."""
@@ -124,13 +116,22 @@ _TOKENS_SWEPT: Final = 5
 """The most old records that are deleted when a token is made."""
 
 
-class Tokens(Writer):
-    def __init__(self, store: Store, mirror: Mirror, keys: Keys, now: Callable[[], int]) -> None:
-        super().__init__(store, mirror, keys, now)
-        self.uses = Uses(store, mirror, keys, now, keys.token)
+class Tokens(NamedRecords[TokenRecord]):
+    _audited_as = ObjectKind.TOKEN
+
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int]) -> None:
+        super().__init__(store, mirror, now)
+        self.uses = Uses(store, mirror, now, self._kind)
         self._names: dict[str, str] | None = None
         """By digest, until a token changes."""
         mirror.subscribe(self._changed)
+
+    @property
+    def _kind(self) -> RecordKind[str, TokenRecord]:
+        return self._keys.token
+
+    def _content(self, record: TokenRecord) -> TokenRecord | None:
+        return None if record.revoked else record
 
     def _changed(self, changes: Sequence[Change]) -> None:
         if self._keys.token.name in {change.kind for change in changes}:
@@ -139,7 +140,7 @@ class Tokens(Writer):
     def find(self, text: str) -> tuple[str, TokenRecord] | None:
         """Return the name and the record of a token, which may have expired."""
         if self._names is None:
-            self._names = {held.value.digest: name for name, held in self._mirror.tokens.items()}
+            self._names = {token.value.digest: name for name, token in self._mirror.tokens.items()}
         name = self._names.get(digest_of(text))
         return None if name is None else (name, self._mirror.tokens[name].value)
 
@@ -150,15 +151,15 @@ class Tokens(Writer):
         while True:
             now = self._now()
             self._check_roles(roles)
-            held = self._mirror.tokens.get(name)
-            if held is not None and not held.value.revoked:
+            existing = self._mirror.tokens.get(name)
+            if existing is not None and not existing.value.revoked:
                 raise NameTaken("name", f"there is a token {name!r} already: revoke it, or choose another name")
             record = TokenRecord(digest_of(text), tuple(dict.fromkeys(roles)), now, by, expires)
             key = self._keys.token(name)
             granted = [guard(self._keys.role(role), self._mirror.roles.get(role)) for role in record.roles]
-            guards = [guard(key, held), *granted]
+            guards = [guard(key, existing), *granted]
             operations: list[Operation] = [Put(key, encode(record))]
-            operations.append(self._act(by, Action.CREATED, ObjectKind.TOKEN, name, detail=", ".join(record.roles)))
+            operations.append(self._audit(by, Action.CREATED, ObjectKind.TOKEN, name, detail=", ".join(record.roles)))
             for old in self._forgotten(now, name):
                 guards.append(guard(self._keys.token(old), self._mirror.tokens[old]))
                 operations.append(Delete(self._keys.token(old)))
@@ -177,9 +178,8 @@ class Tokens(Writer):
     def _forgotten(self, now: int, new: str) -> list[str]:
         """Return some tokens that were revoked long ago."""
         tokens = self._mirror.tokens.items()
-        return [name for name, held in tokens if 0 < held.value.revoked < now - REMEMBERED and name != new][
-            :_TOKENS_SWEPT
-        ]
+        old = [name for name, token in tokens if 0 < token.value.revoked < now - REMEMBERED and name != new]
+        return old[:_TOKENS_SWEPT]
 
     async def revoke(self, name: str, *, by: str) -> TokenRecord | None:
         """Let a token allow nothing any more, and return it as it was; None if there is none."""
@@ -187,9 +187,7 @@ class Tokens(Writer):
         def make(old: TokenRecord | None) -> TokenRecord | None:
             return old if old is None or old.revoked else replace(old, revoked=self._now())
 
-        old, _ = await self._update(
-            self._keys.token, name, make, lambda _old, _new: self._act(by, Action.DELETED, ObjectKind.TOKEN, name)
-        )
+        old, _ = await self._put(name, make, by=by)
         return None if old is None or old.revoked else old
 
 
@@ -199,32 +197,32 @@ _SESSIONS_SWEPT: Final = 20
 """Expired sessions that are deleted when a new one begins."""
 
 
-class Sessions(Writer):
-    def __init__(self, store: Store, mirror: Mirror, keys: Keys, now: Callable[[], int]) -> None:
-        super().__init__(store, mirror, keys, now)
-        self.uses = Uses(store, mirror, keys, now, keys.session)
+class WebSessions(Writer):
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int]) -> None:
+        super().__init__(store, mirror, now)
+        self.uses = Uses(store, mirror, now, self._keys.session)
 
     def find(self, cookie: str) -> tuple[str, WebSession] | None:
         """Return the id and the record of the session with this cookie; None if it has ended."""
         id = digest_of(cookie)
-        held = self._mirror.sessions.get(id)
-        return None if held is None or held.value.expires <= self._now() else (id, held.value)
+        session = self._mirror.sessions.get(id)
+        return None if session is None or session.value.expires <= self._now() else (id, session.value)
 
     def open(self) -> dict[str, WebSession]:
         """Return the sessions that have not ended, by id, the newest first."""
         now = self._now()
-        found = {id: held.value for id, held in self._mirror.sessions.items() if held.value.expires > now}
-        return dict(sorted(found.items(), key=lambda item: item[1].since, reverse=True))
+        sessions = {id: session.value for id, session in self._mirror.sessions.items() if session.value.expires > now}
+        return dict(sorted(sessions.items(), key=lambda item: item[1].since, reverse=True))
 
     async def begin(self, session: WebSession) -> str:
         """Store a new session, which begins now, and return its cookie."""
         cookie = secrets.token_urlsafe(32)
         key = self._keys.session(digest_of(cookie))
         now = self._now()
-        old = [id for id, held in self._mirror.sessions.items() if held.value.expires <= now][:_SESSIONS_SWEPT]
+        old = [id for id, other in self._mirror.sessions.items() if other.value.expires <= now][:_SESSIONS_SWEPT]
         operations: list[Operation] = [Put(key, encode(session))]
         operations += [Delete(self._keys.session(id)) for id in old]
-        operations.append(self._act(session.name, Action.SIGNED_IN, ObjectKind.SESSION, session.name))
+        operations.append(self._audit(session.name, Action.SIGNED_IN, ObjectKind.SESSION, session.name))
         await self._commit([Guard(key, 0)], operations)
         return cookie
 
@@ -239,7 +237,7 @@ class Sessions(Writer):
         return old
 
     def _ended(self, by: str, name: str) -> Put:
-        return self._act(by, Action.SIGNED_OUT if by == name else Action.ENDED, ObjectKind.SESSION, name)
+        return self._audit(by, Action.SIGNED_OUT if by == name else Action.ENDED, ObjectKind.SESSION, name)
 
     async def end_at_provider(self, issuer: str, subject: str, provider_session: str, *, by: str) -> int:
         """End the sessions that began with this sign-in at the provider, or without `provider_session`, all of this

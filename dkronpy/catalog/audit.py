@@ -1,4 +1,4 @@
-"""Records and archives acts."""
+"""Audit entries that have no commit of their own, and the archive of all entries."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ import msgspec
 
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
-from dkronpy.catalog.writing import ORIGIN, Writer, act_id
+from dkronpy.catalog.writing import ORIGIN, Writer, audit_id
 from dkronpy.logs import FirstFailure
 from dkronpy.model.activity import MAX_DETAIL, Action, AuditEntry, ObjectKind
 from dkronpy.model.units import SECOND
@@ -25,10 +25,10 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
-# ---- Records acts that change nothing in the store, such as requests that were refused.
+# ---- Entries for what changes nothing in the store, such as requests that were refused.
 
 ROW: Final = 600 * SECOND
-"""For how long (ns) the same acts are counted in one record."""
+"""For how long (ns) repetitions are counted in one entry."""
 OF_ADDRESS: Final = 20
 """How many records the refusals of one address can make meanwhile. Further ones are only counted, so that strangers
 can't fill the store."""
@@ -37,43 +37,32 @@ OF_ALL: Final = 200
 PAUSE: Final = 0.5
 """Seconds between two commits, and before a failed one is repeated."""
 LAST: Final = 3.0
-"""Seconds that a stopping server has for its last acts."""
+"""Seconds that a stopping server has for its last entries."""
 _AT_ONCE: Final = MAX_PARTS // 2
 _MAX_NAME: Final = 200
 
 Archive = Callable[[str, AuditEntry], None]
-"""Keeps an act, given with its id, outside of the store."""
-
-
-def unarchived(id: str, act: AuditEntry) -> None:
-    """An `Archive` that keeps nothing."""
+"""Keeps an entry, given with its id, outside of the store."""
 
 
 class Auditor(Writer):
-    """Writes acts in the background: no request waits for them, or fails with them."""
+    """Writes entries in the background: no request waits for them, or fails with them."""
 
-    def __init__(
-        self,
-        store: Store,
-        mirror: Mirror,
-        keys: Keys,
-        now: Callable[[], int],
-        archive: Archive = unarchived,
-    ) -> None:
-        super().__init__(store, mirror, keys, now)
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int], archive: Archive | None = None) -> None:
+        super().__init__(store, mirror, now)
         self._archive = archive
         self._began = 0
         self._rows: dict[AuditEntry, str] = {}
-        """The id of each record, by the act without its time."""
+        """The id of each record, by the entry without its time."""
         self._refused = Counter[str]()
         """The number of records of refusals, by address."""
         self._counted: dict[str, AuditEntry] = {}
-        """The acts of this row by id, as they are now."""
+        """The entries of this row by id, as they are now."""
         self._unwritten: dict[str, AuditEntry] = {}
         self._news = asyncio.Event()
 
     def note(self, by: str, action: Action, kind: ObjectKind, name: str = "", detail: str = "") -> None:
-        """Record an act. If the same was done before in a row, only count it."""
+        """Record what somebody did. If the same was done before in a row, only count it."""
         now = self._now()
         if not self._began <= now < self._began + ROW:
             self._began = now
@@ -86,14 +75,15 @@ class Auditor(Writer):
         if not row.allowed:
             row = self._limited(row)
         if (id := self._rows.get(row)) is None:
-            act = msgspec.structs.replace(row, at=now)
-            id = self._rows[row] = act_id(act)
+            entry = msgspec.structs.replace(row, at=now)
+            id = self._rows[row] = audit_id(entry)
         else:
-            act = self._counted[id]
-            act = msgspec.structs.replace(act, count=act.count + 1)
-        self._counted[id] = self._unwritten[id] = act
-        if act.allowed or act.count & (act.count - 1) == 0:  # only the 1st, 2nd, 4th, 8th … of many refusals
-            self._archive(id, act)
+            entry = self._counted[id]
+            entry = msgspec.structs.replace(entry, count=entry.count + 1)
+        self._counted[id] = self._unwritten[id] = entry
+        # Of many refusals, only the 1st, 2nd, 4th, 8th … is archived.
+        if self._archive is not None and (entry.allowed or entry.count & (entry.count - 1) == 0):
+            self._archive(id, entry)
         self._news.set()
 
     def _limited(self, row: AuditEntry) -> AuditEntry:
@@ -133,9 +123,9 @@ class Auditor(Writer):
     async def _flush(self) -> None:
         """Write what has been noted. Raises StoreError."""
         while part := dict(list(self._unwritten.items())[:_AT_ONCE]):
-            await self._store.commit([], [Put(self._keys.act(id), encode(act)) for id, act in part.items()])
-            for id, act in part.items():
-                if self._unwritten[id] is act:
+            await self._store.commit([], [Put(self._keys.audit_entry(id), encode(entry)) for id, entry in part.items()])
+            for id, entry in part.items():
+                if self._unwritten[id] is entry:
                     del self._unwritten[id]
 
 
@@ -144,16 +134,16 @@ def _printable(text: str) -> str:
     return text[:_MAX_NAME].encode("utf-8", "replace").decode().replace("\0", "�")
 
 
-# ---- The store for writers whose acts are also archived outside of it.
+# ---- Archiving the entries that writers commit.
 
 
 class ArchivedStore(Store):
-    """Passes every call on to `store`, and each act that was committed to `archive`."""
+    """Passes every call on to `store`, and each entry that was committed to `archive`."""
 
     def __init__(self, store: Store, keys: Keys, archive: Archive) -> None:
         self._store = store
-        self._act = keys.act
-        self._acts = keys.act("")
+        self._kind = keys.audit_entry
+        self._prefix = keys.audit_entry("")
         self._archive = archive
 
     async def open(self) -> None:
@@ -175,12 +165,12 @@ class ArchivedStore(Store):
         try:
             revision = await self._store.commit(guards, operations)
         except OutcomeUnknown:
-            self._pass_on(operations)  # better an act too many than one too few
+            self._pass_on(operations)  # better an entry too many than one too few
             raise
         self._pass_on(operations)
         return revision
 
     def _pass_on(self, operations: Sequence[Operation]) -> None:
         for operation in operations:
-            if isinstance(operation, Put) and operation.key.startswith(self._acts):
-                self._archive(operation.key.removeprefix(self._acts), self._act.decode(operation.value))
+            if isinstance(operation, Put) and operation.key.startswith(self._prefix):
+                self._archive(operation.key.removeprefix(self._prefix), self._kind.decode(operation.value))

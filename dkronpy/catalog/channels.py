@@ -7,8 +7,9 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from dkronpy.catalog.secrets import NOT_SEALED, OLD_KEY, NoKey, SealedWriter, Unusable
-from dkronpy.catalog.writing import HasDependents
+from dkronpy.catalog.keys import RecordKind
+from dkronpy.catalog.secrets import NOT_SEALED, OLD_KEY, NoKey, SealedRecords, Unusable
+from dkronpy.catalog.writing import HasDependents, first_names
 from dkronpy.model.activity import ObjectKind
 from dkronpy.model.channel import Channel, ChannelRecord, notifier_problems
 from dkronpy.model.channel_secrets import (
@@ -36,28 +37,46 @@ class ChannelChange(NamedTuple):
     secrets: tuple[str, ...]
 
 
-class Channels(SealedWriter):
+class Channels(SealedRecords[ChannelRecord]):
+    _audited_as = ObjectKind.CHANNEL
+
+    @property
+    def _kind(self) -> RecordKind[str, ChannelRecord]:
+        return self._keys.channel
+
+    def _content(self, record: ChannelRecord) -> Channel:
+        return record.channel
+
+    def _hidden_changes(self, name: str, old: ChannelRecord | None, new: ChannelRecord) -> tuple[str, ...]:
+        before, after = (self._readable_secrets(name, record) or {} for record in (old, new))
+        return tuple(field for field in {**before, **after} if before.get(field) != after.get(field))
+
     def opened(self, name: str) -> Channel:
         """Return a channel with its secrets. Raises Unusable."""
-        held = self._mirror.channels.get(name)
-        if held is None:
+        record = self._get(name)
+        if record is None:
             raise Unusable(f"there is no channel {name!r}: create it with dkron channel set {name}")
-        if (fault := self.fault(name, held.value)) is not None:
+        if (fault := self.fault(name, record)) is not None:
             raise Unusable(fault)
-        return join_secrets(held.value.channel, self._secrets(name, held.value))
+        return join_secrets(record.channel, self._secrets(name, record))
 
     def fault(self, name: str, record: ChannelRecord) -> str | None:
         """Return why the secrets of a channel can't be read, and the fix; None if they can."""
-        try:
-            self._secrets(name, record)
-        except NoKey:
-            secrets = " and ".join(record.secrets)
-            return f"this server does not have the key that encrypts {secrets}: set them again, {OLD_KEY}"
-        return None
+        if self._readable_secrets(name, record) is not None:
+            return None
+        secrets = " and ".join(record.secrets)
+        return f"this server does not have the key that encrypts {secrets}: set them again, {OLD_KEY}"
 
     def _secrets(self, name: str, record: ChannelRecord | None) -> Secrets:
         """Raises NoKey."""
         return _decode(self._open(name, record.sealed)) if record is not None and record.sealed else {}
+
+    def _readable_secrets(self, name: str, record: ChannelRecord | None) -> Secrets | None:
+        """Return None if this server lacks the key."""
+        try:
+            return self._secrets(name, record)
+        except NoKey:
+            return None
 
     async def put(
         self,
@@ -70,45 +89,27 @@ class Channels(SealedWriter):
     ) -> ChannelChange:
         """Create or replace a channel with what a user wrote. Stored secrets that `data` omits are kept, but only for
         the server that they were given for. With `dry_run`, write nothing. Raises SpecError, as `check` may do."""
-        change: ChannelChange | None = None
 
         def make(old: ChannelRecord | None) -> ChannelRecord:
-            nonlocal change
-            change = self._change(name, data, old, by, check)
-            return change.new
+            return self._record(name, data, old, by, check)
 
         if dry_run:
-            held = self._mirror.channels.get(name)
-            make(None if held is None else held.value)
+            old = self._get(name)
+            new = make(old)
         else:
-            await self._update(
-                self._keys.channel,
-                name,
-                make,
-                lambda old, new: self._edit(
-                    by,
-                    ObjectKind.CHANNEL,
-                    name,
-                    old and old.channel,
-                    new.channel,
-                    change.secrets if old and change else (),
-                ),
-            )
-        assert change is not None, "make was called"
-        return change
+            old, new = await self._put(name, make, by=by)
+        return ChannelChange(old, new, self._hidden_changes(name, old, new))
 
-    def _change(
+    def _record(
         self,
         name: str,
         data: Mapping[str, Any],
         old: ChannelRecord | None,
         by: str,
         check: Callable[[Channel], None],
-    ) -> ChannelChange:
-        try:
-            stored = self._secrets(name, old)
-        except NoKey:
-            stored = None
+    ) -> ChannelRecord:
+        """Return the record that replaces `old`. Raises SpecError."""
+        stored = self._readable_secrets(name, old)
         kept = () if old is None else omitted(data, old.secrets, old.channel.notifier)
         if stored is None and kept:
             raise SpecError([(field, NOT_OPENED) for field in kept])
@@ -122,33 +123,24 @@ class Channels(SealedWriter):
                 fix = "enter it again, or leave it empty"
                 raise SpecError([(field, f"was given for {where}: {fix}") for field in bound])
         if old is not None and (public, secrets) == (old.channel, stored):
-            return ChannelChange(old, old, ())
+            return old
         sealed = ""
         if secrets:
             try:
                 sealed = self._seal(name, msgspec.json.encode(secrets))
             except NoKey:
                 raise SpecError([(field, NOT_SEALED) for field in secrets]) from None
-        record = ChannelRecord(public, sealed, self._now(), by, tuple(secrets))
-        return ChannelChange(old, record, tuple(f for f in {**stored, **secrets} if stored.get(f) != secrets.get(f)))
+        return ChannelRecord(public, sealed, self._now(), by, tuple(secrets))
 
     async def delete(self, name: str, *, by: str) -> ChannelRecord | None:
         """Delete a channel and return it as it was; None if there is none. Raises HasDependents if jobs name it."""
 
         def check(_: ChannelRecord | None) -> None:
-            users = sorted(job for job, held in self._mirror.jobs.items() if name in (held.value.notify.to or ()))
+            users = sorted(user for user, job in self._mirror.jobs.items() if name in (job.value.notify.to or ()))
             if users:
-                more = f" and {len(users) - 10} more" if len(users) > 10 else ""
-                raise HasDependents("notify.to", f"jobs name channel {name!r}: {', '.join(users[:10])}{more}")
+                raise HasDependents("notify.to", f"jobs name channel {name!r}: {first_names(users)}")
 
-        old, _ = await self._update(
-            self._keys.channel, name, check, lambda old, _: self._edit(by, ObjectKind.CHANNEL, name, old, None)
-        )
-        return old
-
-    async def seal_again(self) -> None:
-        """Encrypt all secrets with the primary key, so that older keys can be removed."""
-        await self._seal_all_again(self._keys.channel, self._mirror.channels)
+        return await self._delete(name, check, by=by)
 
 
 def _checked(data: Mapping[str, Any]) -> Channel:

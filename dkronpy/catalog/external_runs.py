@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.catalog.keys import Keys, encode
+from dkronpy.catalog.keys import encode
 from dkronpy.catalog.mirror import Change, Mirror, Versioned
 from dkronpy.catalog.output_feed import OutputFeed
 from dkronpy.catalog.writing import JobError, JobNotFound, RunsHere, Writer, guard
@@ -32,7 +32,7 @@ from dkronpy.store.contract import Operation, Put, Store
 
 log = logging.getLogger(__name__)
 
-# ---- Stores what hosts report about runs elsewhere. Any server can do that, also while nobody leads.
+# ---- Reports and output. Any server can store them, also while nobody leads.
 
 GROUP_OFFSET: Final = SECOND // 20
 """A run gets a group up to this many ns after its start. That keeps it apart from a fire at the same time and from runs
@@ -45,11 +45,11 @@ _PIECE: Final = 1 << 20
 """How many bytes of output are copied at a time."""
 
 
-class Records(Writer):
+class ExternalRuns(Writer):
     def __init__(
-        self, store: Store, mirror: Mirror, keys: Keys, now: Callable[[], int], history: History, feed: OutputFeed
+        self, store: Store, mirror: Mirror, now: Callable[[], int], history: History, feed: OutputFeed
     ) -> None:
-        super().__init__(store, mirror, keys, now)
+        super().__init__(store, mirror, now)
         self._history = history
         self._feed = feed
 
@@ -60,9 +60,9 @@ class Records(Writer):
         Raises JobNotFound, RunsHere, and HistoryError if the history is needed to recognise an old run."""
         while True:
             now = self._now()
-            held = self._held(name, id)
+            known = self._known(name, id)
             new = _report(spec, now, by)
-            if held is None:
+            if known is None:
                 job = self.external(name)
                 started = new.started or now
                 # A run stays in the store for some time after its end, so a newer one isn't in the history alone.
@@ -71,18 +71,18 @@ class Records(Writer):
                     return await self._replace_lost(stored, new)
                 new = await self.placed(job, id, new)
             else:
-                new = held.value.joined(new)
-                if not held.value.host:
+                new = known.value.joined(new)
+                if not known.value.host:
                     missed = await self._missed(self.external(name), new.local or new.started or now)
                     new = msgspec.structs.replace(new, missed=missed)
             key, place = (name, new.group, 1, new.host), self._keys.host_report(name, id)
-            early = None if held is None or held.value.host else (name, new.group, 1, "")
+            early = None if known is None or known.value.host else (name, new.group, 1, "")
             if early is not None:
                 await self._copy_output(early, key)
-            if held is not None and new == held.value:
-                if await self._confirm(place, held):
+            if known is not None and new == known.value:
+                if await self._confirm(place, known):
                     return key
-            elif await self._commit([guard(place, held)], [Put(place, encode(new))]) is not None:
+            elif await self._commit([guard(place, known)], [Put(place, encode(new))]) is not None:
                 if early is not None:  # more may have arrived before the commit
                     await self._copy_output(early, key)
                     await self._history.write([Execution(*early)], [])  # output can only be deleted with its execution
@@ -93,8 +93,8 @@ class Records(Writer):
         """Store part of a run's output, and return the key of the run's execution. The output may arrive before the
         first report of the run. Then the key is preliminary. Raises what `put` raises."""
         while True:
-            held = self._held(name, id)
-            if held is None:
+            known = self._known(name, id)
+            if known is None:
                 job = self.external(name)
                 stored = await self._stored(name, id)
                 if stored is None:
@@ -104,14 +104,14 @@ class Records(Writer):
                     continue
                 key = stored.key
             else:
-                key = (name, held.value.group, 1, held.value.host)
+                key = (name, known.value.group, 1, known.value.host)
             await self._history.write_output(OutputChunk(*key, offset, data))
             self._feed.grew(key)
             # If the host is known by now, the output has to be stored under its name.
-            if key[3] or await self._confirm(self._keys.host_report(name, id), held):
+            if key[3] or await self._confirm(self._keys.host_report(name, id), known):
                 return key
 
-    def _held(self, name: str, id: str) -> Versioned[HostReport] | None:
+    def _known(self, name: str, id: str) -> Versioned[HostReport] | None:
         """Return what is known of a run. Raises JobNotFound."""
         if name not in self._mirror.jobs:
             raise JobNotFound(name)
@@ -119,12 +119,12 @@ class Records(Writer):
 
     def external(self, name: str) -> Job:
         """Return a job that runs elsewhere. Raises JobNotFound, RunsHere."""
-        held = self._mirror.jobs.get(name)
-        if held is None:
+        job = self._mirror.jobs.get(name)
+        if job is None:
             raise JobNotFound(name)
-        if not held.value.external:
-            raise RunsHere(name, held.value.executor)
-        return held.value
+        if not job.value.external:
+            raise RunsHere(name, job.value.executor)
+        return job.value
 
     async def placed(self, job: Job, id: str, report: HostReport) -> HostReport:
         """Return the first report of a run with its group, and the missed fire that it makes up for."""
@@ -153,10 +153,10 @@ class Records(Writer):
 
     async def _missed(self, job: Job, started: int) -> int:
         """Return the group of the newest fire before this start if it was missed, or 0."""
-        held = self._mirror.states.get(job.name)
-        if held is None or (missed := held.value.last_missed) is None:
+        state = self._mirror.states.get(job.name)
+        if state is None or (missed := state.value.last_missed) is None:
             return 0
-        if missed < max(held.value.last_success or 0, held.value.last_error or 0) <= started:
+        if missed < max(state.value.last_success or 0, state.value.last_error or 0) <= started:
             return 0  # the job has run since
         latest = started + min(TOLERANCE, most_early(readable_schedule(job), job, started))
         runs = self._mirror.executions.get(job.name, {}).values()
@@ -203,7 +203,7 @@ def _report(spec: RunSpec, now: int, by: str) -> HostReport:
     )
 
 
-# ---- The ping URLs of jobs that run elsewhere, and what the pings report.
+# ---- Ping URLs, and what their calls report.
 
 
 class PingNotFound(JobError):
@@ -214,9 +214,9 @@ class PingNotFound(JobError):
 
 
 class Pings(Writer):
-    def __init__(self, store: Store, mirror: Mirror, keys: Keys, now: Callable[[], int], records: Records) -> None:
-        super().__init__(store, mirror, keys, now)
-        self._records = records
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int], runs: ExternalRuns) -> None:
+        super().__init__(store, mirror, now)
+        self._runs = runs
         self._jobs: dict[str, str] = {}
         """The job of each key."""
         mirror.subscribe(self._changed)
@@ -232,7 +232,7 @@ class Pings(Writer):
     async def key(self, name: str, *, by: str, renew: bool = False) -> str:
         """Return the key in a job's ping URL. With `renew`, make a new one, and the old one no longer works. Raises
         JobNotFound, RunsHere."""
-        job = self._records.external(name)
+        job = self._runs.external(name)
 
         def make(old: PingKey | None) -> PingKey:
             if old is not None and old.since >= job.created and not renew:
@@ -243,7 +243,7 @@ class Pings(Writer):
             self._keys.ping,
             name,
             make,
-            lambda old, _: self._act(by, Action.CREATED if old is None else Action.CHANGED, ObjectKind.PING, name),
+            lambda old, _: self._audit(by, Action.CREATED if old is None else Action.CHANGED, ObjectKind.PING, name),
         )
         return made.key
 
@@ -252,19 +252,19 @@ class Pings(Writer):
         newest run, or begins a new one. Raises PingNotFound, RunsHere."""
         while True:
             name = self._jobs.get(key, "")
-            held = self._mirror.pings.get(name)
-            if held is None or held.value.key != key:
+            ping_key = self._mirror.pings.get(name)
+            if ping_key is None or ping_key.value.key != key:
                 raise PingNotFound
             try:
-                job = self._records.external(name)
+                job = self._runs.external(name)
             except JobNotFound:
                 raise PingNotFound from None
-            if held.value.since < job.created:
+            if ping_key.value.since < job.created:
                 raise PingNotFound
             ping = make(self._now())
-            id = f"ping-{run}" if run else held.value.last
+            id = f"ping-{run}" if run else ping_key.value.last
             last = self._mirror.host_reports.get((name, id))
-            guards, operations = [guard(self._keys.ping(name), held)], list[Operation]()
+            guards, operations = [guard(self._keys.ping(name), ping_key)], list[Operation]()
             if not run and (ping.start or ping.end) and ping.begins(None if last is None else last.value):
                 if last is not None and last.value.finished is None:
                     error = "the next run started before this one had reported its end"
@@ -272,20 +272,20 @@ class Pings(Writer):
                     lost = msgspec.structs.replace(last.value, lost=error)
                     operations.append(Put(self._keys.host_report(name, id), encode(lost)))
                 id, last = f"ping-{secrets.token_hex(8)}", None
-                operations.append(Put(self._keys.ping(name), encode(msgspec.structs.replace(held.value, last=id))))
+                operations.append(Put(self._keys.ping(name), encode(msgspec.structs.replace(ping_key.value, last=id))))
             report = ping.added_to(None if last is None else last.value)
             if report is None:
-                if await self._confirm(self._keys.ping(name), held):
+                if await self._confirm(self._keys.ping(name), ping_key):
                     return
                 continue
             if last is None:
-                report = await self._records.placed(job, id, report)
+                report = await self._runs.placed(job, id, report)
             place = self._keys.host_report(name, id)
             guards.append(guard(place, last))
             if await self._commit(guards, [*operations, Put(place, encode(report))]) is not None:
                 break
         if output:
             try:
-                await self._records.put_output(name, id, report.output_size - len(output), output)
+                await self._runs.put_output(name, id, report.output_size - len(output), output)
             except HistoryError as error:
                 log.warning("the output of a ping is lost: %s", error, extra={"job": name})

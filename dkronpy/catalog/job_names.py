@@ -11,7 +11,7 @@ from dkronpy.model.execution import Execution
 from dkronpy.model.job import Hash, Job, JobState
 from dkronpy.model.names import is_made_from, name_for
 
-# ---- Finds a job by its name, or by the name that it had in dsari or another system.
+# ---- The names that jobs had in dsari or another system.
 #
 # A name that is not allowed here, such as `Nightly Report`, is converted when the job is imported, and the original
 # stays in the job's `hash_id`. The job's runs still see it as JOB_NAME, and scripts pass it on.
@@ -23,27 +23,27 @@ def find_job(mirror: Mirror, name: str) -> Versioned[Job] | None:
     Other jobs can have the same `hash_id`, such as copies, and jobs that share the times of another one. So only a job
     counts whose name was made from it, with a number if several became the same. If the name is valid here, the job
     must also be one of dsari, whose runs see it."""
-    held = mirror.jobs.get(name)
-    if held is not None or (same := mirror.hash_ids.get(name)) is None:
-        return held
+    exact = mirror.jobs.get(name)
+    if exact is not None or (same := mirror.hash_ids.get(name)) is None:
+        return exact
     first = name_for(name)
-    found = {
+    candidates = {
         job for job in same if is_made_from(job, first) and (first != name or mirror.jobs[job].value.hash is Hash.DSARI)
     }
-    found = {first} & found or found
-    return mirror.jobs[next(iter(found))] if len(found) == 1 else None
+    candidates = {first} & candidates or candidates
+    return mirror.jobs[next(iter(candidates))] if len(candidates) == 1 else None
 
 
 def job_name(mirror: Mirror, name: str) -> str:
     """Return the name that the job has here; the given one if there is no such job."""
-    held = find_job(mirror, name)
-    return name if held is None else held.value.name
+    job = find_job(mirror, name)
+    return name if job is None else job.value.name
 
 
 def other_name(mirror: Mirror, name: str, sees: Callable[[str], bool]) -> str:
     """Say what the job is called here; "" if there is no such job that the reader sees."""
-    found = job_name(mirror, name)
-    return f"the job {name!r} is called {found!r} here: use that name" if found != name and sees(found) else ""
+    here = job_name(mirror, name)
+    return f"the job {name!r} is called {here!r} here: use that name" if here != name and sees(here) else ""
 
 
 # ---- Distinguishes the runs of a deleted job from those of a new job with the same name.
@@ -57,16 +57,16 @@ _STATELESS: Final = JobState()
 def deleted_until(mirror: Mirror, name: str) -> int | None:
     """Return the time (ns) up to which runs with this name belong to a deleted job, as in `History.delete`; None if
     there are none."""
-    held, state = mirror.jobs.get(name), mirror.states.get(name)
-    if held is None or state is None:
+    job, state = mirror.jobs.get(name), mirror.states.get(name)
+    if job is None or state is None:
         return None
-    return held.value.created - 1 if _of_the_deleted(held.value, state.value) else state.value.purge or None
+    return job.value.created - 1 if _of_the_deleted(job.value, state.value) else state.value.purge or None
 
 
 def state_of(mirror: Mirror, name: str) -> JobState:
     """Return the job's state, or an empty one if it has none of its own yet."""
-    held, state = mirror.jobs.get(name), mirror.states.get(name)
-    if state is None or (held is not None and _of_the_deleted(held.value, state.value)):
+    job, state = mirror.jobs.get(name), mirror.states.get(name)
+    if state is None or (job is not None and _of_the_deleted(job.value, state.value)):
         return _STATELESS
     return state.value
 
@@ -79,9 +79,9 @@ def is_of_deleted_job(mirror: Mirror, execution: Execution) -> bool:
 
 def open_runs(mirror: Mirror, name: str) -> Iterator[Execution]:
     """Yield the job's executions that have not ended, without those of a deleted job."""
-    for held in mirror.executions.get(name, {}).values():
-        if not held.value.state.final and not is_of_deleted_job(mirror, held.value):
-            yield held.value
+    for execution in mirror.executions.get(name, {}).values():
+        if not execution.value.state.final and not is_of_deleted_job(mirror, execution.value):
+            yield execution.value
 
 
 def _of_the_deleted(job: Job, state: JobState) -> bool:

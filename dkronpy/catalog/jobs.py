@@ -101,14 +101,14 @@ class Jobs(Writer):
     ) -> Written:
         keys = self._keys
         while True:
-            held = self._mirror.jobs.get(name)
-            _check_expected(held, expect)
-            old = None if held is None else held.value
+            current = self._mirror.jobs.get(name)
+            _check_expected(current, expect)
+            old = None if current is None else current.value
             now = self._now()
             job = make(old)
             if old is not None and is_owned(old, job.source, take):
                 raise Owned.job(old)
-            guards = [guard(keys.job(name), held)]
+            guards = [guard(keys.job(name), current)]
             if old is not None:
                 before = old.since
             elif name in self._mirror.states or self._mirror.deleted >= now:
@@ -144,28 +144,28 @@ class Jobs(Writer):
                 trigger = TriggerRecord(now, Trigger.CREATE, by, asked=since)
                 operations += [
                     Put(keys.trigger(name, group), encode(trigger)),
-                    self._act(by, Action.RAN, ObjectKind.RUN, name, run=str(group)),
+                    self._audit(by, Action.RAN, ObjectKind.RUN, name, run=str(group)),
                 ]
             if not operations:
-                assert held is not None, "a new job always has operations"
-                if await self._confirm(keys.job(name), held):
-                    return Written(held, created=False)
+                assert current is not None, "a new job always has operations"
+                if await self._confirm(keys.job(name), current):
+                    return Written(current, created=False)
                 continue
             revision = await self._commit(guards, operations)
             if revision is None:
                 continue
             if changed:
-                held = Versioned(job, revision)
-            assert held is not None, "an unchanged job was held before"
-            return Written(held, old is None, group)
+                current = Versioned(job, revision)
+            assert current is not None, "an unchanged job was stored before"
+            return Written(current, old is None, group)
 
     def _written(self, by: str, old: Job | None, new: Job, *, restored: bool) -> Put:
-        """Record the act of writing a job."""
+        """Return the audit entry for writing a job."""
         if restored:
-            return self._act(by, Action.RESTORED, ObjectKind.JOB, new.name)
+            return self._audit(by, Action.RESTORED, ObjectKind.JOB, new.name)
         if old is not None and changed_fields(old, new) == ("disabled",):
-            return self._act(by, Action.DISABLED if new.disabled else Action.ENABLED, ObjectKind.JOB, new.name)
-        return self._edit(by, ObjectKind.JOB, new.name, old, new)
+            return self._audit(by, Action.DISABLED if new.disabled else Action.ENABLED, ObjectKind.JOB, new.name)
+        return self._audit_edit(by, ObjectKind.JOB, new.name, old, new)
 
     def _missing_counts(self, old: Job | None, name: str, backup: JobState) -> JobState | None:
         """Return the counters of a backup if the leader has to add them to the job's state; None if it has them."""
@@ -192,12 +192,12 @@ class Jobs(Writer):
             mark = await self._store.get(keys.lineage)
             lineage = 0 if mark is None else mark.revision
             await self._mirror.reached(lineage)
-            held = self._mirror.jobs.get(name)
-            if held is None:
+            current = self._mirror.jobs.get(name)
+            if current is None:
                 raise JobNotFound(name)
-            _check_expected(held, expect)
-            if is_owned(held.value, source, take):
-                raise Owned.job(held.value)
+            _check_expected(current, expect)
+            if is_owned(current.value, source, take):
+                raise Owned.job(current.value)
             if dependents := self._mirror.dependents.get(name):
                 seen = ", ".join(sorted(filter(sees, dependents)))
                 hidden = "" if all(map(sees, dependents)) else "jobs that your roles don't show"
@@ -206,12 +206,12 @@ class Jobs(Writer):
                     "dependent_jobs",
                     f"job {name!r} is the parent of {others}: delete those first, or remove it from their parents",
                 )
-            since = max(self._now(), held.value.since + 1)
-            guards = [guard(keys.job(name), held), Guard(keys.lineage, lineage)]
+            since = max(self._now(), current.value.since + 1)
+            guards = [guard(keys.job(name), current), Guard(keys.lineage, lineage)]
             operations = [
                 Delete(keys.job(name)),
                 Put(keys.edit(name, since), encode(Edit(since, by))),
-                self._edit(by, ObjectKind.JOB, name, held.value, None),
+                self._audit_edit(by, ObjectKind.JOB, name, current.value, None),
             ]
             if name in self._mirror.backfills:
                 operations.append(Delete(keys.backfill(name)))
@@ -219,17 +219,17 @@ class Jobs(Writer):
                 guards.append(Guard(keys.state(name), 0))
                 operations.append(Put(keys.state(name), encode(JobState())))
             if await self._commit(guards, operations) is not None:
-                return held
+                return current
 
     async def edits(self, name: str) -> list[Edit]:
         """Return every change of a job's definition, oldest first."""
-        found: list[Edit] = []
+        edits: list[Edit] = []
         after = ""
         while True:
             page = await self._store.list(self._keys.edit.prefix(name), after=after)
-            found.extend(self._keys.edit.decode(entry.value) for entry in page.entries)
+            edits.extend(self._keys.edit.decode(entry.value) for entry in page.entries)
             if not page.more:
-                return found
+                return edits
             after = page.entries[-1].key
 
     async def _deleted_at(self, name: str) -> int:
@@ -282,6 +282,6 @@ def _ancestors(mirror: Mirror, job: Job) -> list[str]:
     return [name for name in ancestors(job.name, parents) if name in jobs]
 
 
-def _check_expected(held: Versioned[Job] | None, expect: int | None) -> None:
-    if expect is not None and expect != (0 if held is None else held.revision):
+def _check_expected(job: Versioned[Job] | None, expect: int | None) -> None:
+    if expect is not None and expect != (0 if job is None else job.revision):
         raise EditConflict("", "the job has changed since it was read: read it again (the ETag names its revision)")

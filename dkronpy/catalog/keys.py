@@ -1,4 +1,4 @@
-"""The keys of the store."""
+"""The keys of the store, and the record that each of them holds."""
 
 from __future__ import annotations
 
@@ -153,7 +153,7 @@ class OfExecution(RecordKind[Key, Record]):
 AnyKind = RecordKind[Any, Any]
 
 
-# ---- Every kind of record in the store. Their values are JSON, so that people can read them.
+# ---- The kinds of records. Their values are JSON, so that people can read them.
 
 encode: Final = msgspec.json.Encoder().encode
 
@@ -192,7 +192,7 @@ class Keys:
         self.executor = Named(root, "executors", Description)
         self.notification = Named(root, "notifications", Notification)
         self.alarm = Quoted(root, "alarms", Alarm)
-        self.act = Named(root, "activity", AuditEntry)
+        self.audit_entry = Named(root, "activity", AuditEntry)
         self.epoch = Single(root, "leader/epoch", Epoch)
         self.edit = Numbered(root, "edits", Edit, mirrored=False)
         self.lease = Single(root, "lease", Lease, mirrored=False)

@@ -79,42 +79,42 @@ class Mirror:
         self._tables: dict[str, dict[Any, Versioned[Any]]] = {
             kind.name: {} for kind in keys.kinds.values() if kind.mirrored
         }
-        self.jobs = self._table(keys.job)
-        self.states = self._table(keys.state)
-        self.run_records = self._table(keys.run)
+        self.jobs = self.table(keys.job)
+        self.states = self.table(keys.state)
+        self.run_records = self.table(keys.run)
         """By job and group."""
-        self.triggers = self._table(keys.trigger)
+        self.triggers = self.table(keys.trigger)
         """By job and group."""
-        self.host_reports = self._table(keys.host_report)
+        self.host_reports = self.table(keys.host_report)
         """What hosts have reported about runs elsewhere, by job and id."""
-        self.pings = self._table(keys.ping)
-        self.kills = self._table(keys.kill)
-        self.clears = self._table(keys.clear)
-        self.imported = self._table(keys.imported)
-        self.backfills = self._table(keys.backfill)
+        self.pings = self.table(keys.ping)
+        self.kills = self.table(keys.kill)
+        self.clears = self.table(keys.clear)
+        self.imported = self.table(keys.imported)
+        self.backfills = self.table(keys.backfill)
         """The newest backfill of each job that has had one."""
-        self.drains = self._table(keys.drain)
+        self.drains = self.table(keys.drain)
         """By node."""
-        self.concurrency_groups = self._table(keys.concurrency_group)
+        self.concurrency_groups = self.table(keys.concurrency_group)
         """Those that are defined, by name."""
-        self.calendars = self._table(keys.calendar)
-        self.sources = self._table(keys.source)
+        self.calendars = self.table(keys.calendar)
+        self.sources = self.table(keys.source)
         """By directory."""
-        self.channels = self._table(keys.channel)
-        self.secrets = self._table(keys.secret)
-        self.sessions = self._table(keys.session)
+        self.channels = self.table(keys.channel)
+        self.secrets = self.table(keys.secret)
+        self.sessions = self.table(keys.session)
         """Also those that have expired."""
-        self.roles = self._table(keys.role)
+        self.roles = self.table(keys.role)
         """Those that are not built in."""
-        self.tokens = self._table(keys.token)
+        self.tokens = self.table(keys.token)
         """Also those that have expired or were revoked."""
-        self.executors = self._table(keys.executor)
+        self.executors = self.table(keys.executor)
         """Those that packages on the nodes have."""
-        self.notifications = self._table(keys.notification)
+        self.notifications = self.table(keys.notification)
         """By id. Ids sort by the time when they were made."""
-        self.alarms = self._table(keys.alarm)
-        self.activity = self._table(keys.act)
-        """By id. Ids sort by the time of the act."""
+        self.alarms = self.table(keys.alarm)
+        self.activity = self.table(keys.audit_entry)
+        """By id. Ids sort by the time of the entry."""
 
         # Derived from the records above.
         self.executions: dict[str, dict[Key, Versioned[Execution]]] = {}
@@ -149,7 +149,8 @@ class Mirror:
         self._listeners: list[Listener] = []
         self._waiters: list[tuple[int, asyncio.Future[None]]] = []
 
-    def _table(self, kind: RecordKind[Id, Record]) -> dict[Id, Versioned[Record]]:
+    def table(self, kind: RecordKind[Id, Record]) -> dict[Id, Versioned[Record]]:
+        """Return all records of a kind that is mirrored."""
         return self._tables[kind.name]
 
     def get(self, kind: RecordKind[Id, Record], id: Id) -> Versioned[Record] | None:
@@ -179,8 +180,8 @@ class Mirror:
     @property
     def open_alarms(self) -> dict[str, Alarm]:
         """Return the faults that the cluster has now, the oldest first."""
-        found = {name: held.value for name, held in self.alarms.items() if not held.value.ended}
-        return dict(sorted(found.items(), key=lambda item: item[1].since))
+        alarms = {name: alarm.value for name, alarm in self.alarms.items() if not alarm.value.ended}
+        return dict(sorted(alarms.items(), key=lambda item: item[1].since))
 
     @property
     def fault(self) -> str | None:
@@ -202,9 +203,9 @@ class Mirror:
     def in_flight(self) -> Iterator[Execution]:
         """Yield every execution that has not ended."""
         for runs in self.executions.values():
-            for held in runs.values():
-                if not held.value.state.final:
-                    yield held.value
+            for execution in runs.values():
+                if not execution.value.state.final:
+                    yield execution.value
 
     def subscribe(self, listener: Listener) -> Callable[[], None]:
         """Call `listener` with every batch of changes from now on. Return a function that ends this."""
@@ -284,8 +285,8 @@ class Mirror:
         if self.cursor is None:
             return
         keys = self.keys
-        current: dict[str, rollback.Current] = {keys.run(*id): held.value for id, held in self.run_records.items()}
-        current |= {keys.trigger(*id): held.value for id, held in self.triggers.items()}
+        current: dict[str, rollback.Current] = {keys.run(*id): run.value for id, run in self.run_records.items()}
+        current |= {keys.trigger(*id): trigger.value for id, trigger in self.triggers.items()}
         for name, backfill in self.backfills.items():
             state, known = entries.get(keys.state(name)), self.states.get(name)
             if state is not None and known is not None:
@@ -295,8 +296,8 @@ class Mirror:
                     current[state.key] = msgspec.structs.replace(old, backfill=known.value.backfill)
         entry = entries.get(keys.cursor())
         cursor = None if entry is None else _decoded(keys.cursor, entry.key, entry.value)
-        found = rollback.compare(keys, self.cursor.value, cursor, current, entries, self.last_change)
-        self.rollback = found or self.rollback
+        lost = rollback.compare(keys, self.cursor.value, cursor, current, entries, self.last_change)
+        self.rollback = lost or self.rollback
 
     def _apply(self, events: Sequence[Event]) -> None:
         changes = [change for event in events for change in self._set(event)]
@@ -326,10 +327,10 @@ class Mirror:
             if kind is self.keys.edit and record is not None and record.job is None:
                 self.deleted = max(self.deleted, record.since)
             return () if record is None else (Change(kind_name, name, rest, None, record),)
-        held = None if record is None else Versioned(record, event.revision)
-        old = _replace(self._tables[kind_name], kind.id(name, rest), held)
+        new = None if record is None else Versioned(record, event.revision)
+        old = _replace(self._tables[kind_name], kind.id(name, rest), new)
         if kind is self.keys.run:
-            return self._set_executions(name, old, held)
+            return self._set_executions(name, old, new)
         if kind is self.keys.job:
             self._index_job(name, None if old is None else old.value, record)
         elif kind is self.keys.state:
@@ -338,12 +339,12 @@ class Mirror:
             elif name in self.outages:
                 self.outages.remove(name)
         elif kind is self.keys.link:
-            _replace(self.links.setdefault(name, {}), rest, held)
+            _replace(self.links.setdefault(name, {}), rest, new)
             if not self.links[name]:
                 del self.links[name]
         elif kind is self.keys.executor:
             executors.share(name, record)
-        if old is held or (old is not None and held is not None and _same(old, held)):
+        if old is new or (old is not None and new is not None and _same(old, new)):
             return ()
         return (Change(kind_name, name, rest, None if old is None else old.value, record),)
 
@@ -351,13 +352,13 @@ class Mirror:
         self, job: str, before: Versioned[RunRecord] | None, after: Versioned[RunRecord] | None
     ) -> list[Change]:
         """Replace the executions of one run. Return a change for each execution that differs."""
-        held = self.executions.setdefault(job, {})
-        old = {} if before is None else {(key := e.key): held.pop(key).value for e in before.value.executions}
+        executions = self.executions.setdefault(job, {})
+        old = {} if before is None else {(key := e.key): executions.pop(key).value for e in before.value.executions}
         new = {} if after is None else {execution.key: execution for execution in after.value.unpacked()}
         if after is not None:
             for key, execution in new.items():
-                held[key] = Versioned(execution, after.revision)
-        if not held:
+                executions[key] = Versioned(execution, after.revision)
+        if not executions:
             del self.executions[job]
         pairs = [(key, old.get(key), new.get(key)) for key in {**old, **new}]
         kind = self.keys.run.name
@@ -391,10 +392,10 @@ def _same(old: Versioned[Any], new: Versioned[Any]) -> bool:
     return old.revision == new.revision and old.value == new.value
 
 
-def _replace(table: dict[Id, Versioned[Record]], id: Id, held: Versioned[Record] | None) -> Versioned[Record] | None:
+def _replace(table: dict[Id, Versioned[Record]], id: Id, new: Versioned[Record] | None) -> Versioned[Record] | None:
     old = table.get(id)
-    if held is not None:
-        table[id] = held
+    if new is not None:
+        table[id] = new
     elif old is not None:
         del table[id]
     return old

@@ -1,24 +1,30 @@
-"""Writes requests to the leader."""
+"""Requests to the leader, which are stored until it has carried them out."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+import functools
+import secrets
+from collections.abc import Callable, Container, Iterable, Sequence
+from typing import Final
 
 import msgspec
 
 from dkronpy.catalog.keys import encode
-from dkronpy.catalog.mirror import Versioned
-from dkronpy.catalog.writing import IsExternal, JobNotFound, Writer, guard
+from dkronpy.catalog.mirror import Mirror, Versioned
+from dkronpy.catalog.writing import IsExternal, JobError, JobNotFound, Writer, guard
 from dkronpy.model.activity import Action, ObjectKind
+from dkronpy.model.credentials import Link, LinkSecret, is_signed, signature
 from dkronpy.model.execution import Execution, Trigger, execution_id
 from dkronpy.model.job import Job
 from dkronpy.model.order import Key
+from dkronpy.model.parameter import given
 from dkronpy.model.records import Backfill, Clear, KillRecord, TriggerRecord
+from dkronpy.model.requests import LinkSpec, given_with
 from dkronpy.model.times import rfc3339
 from dkronpy.planning.triggers import requests
-from dkronpy.store.contract import Guard, Operation, Put
+from dkronpy.store.contract import Delete, Guard, Operation, Put, Store
 
-# ---- Durable requests to the leader: run a job, end an execution, delete a job's history. Every server may write them.
+# ---- Running a job, ending an execution, deleting a job's history.
 
 GROUP_OFFSET = 1_000_000
 """A trigger for a later time gets a group up to this many ns after that time. This keeps it apart from a scheduled fire
@@ -37,18 +43,18 @@ class Requests(Writer):
         """Request a run, and return its group. `make` returns the trigger for the job and the time (ns).
 
         The operations in `beside` are part of the same commit, which needs the `guards` to hold. If guards are given
-        and the commit conflicts, return None. Raises JobNotFound, RunsElsewhere and what `make` raises."""
+        and the commit conflicts, return None. Raises JobNotFound, IsExternal and what `make` raises."""
         while True:
-            held = self._mirror.jobs.get(name)
-            if held is None:
+            job = self._mirror.jobs.get(name)
+            if job is None:
                 raise JobNotFound(name)
-            if held.value.external:
+            if job.value.external:
                 raise IsExternal(name)
             now = self._now()
-            record = _dated_after_job(make(held.value, now), held.value)
+            record = _dated_after_job(make(job.value, now), job.value)
             group = self._free_group(name, record.at + 1 + now % GROUP_OFFSET if record.planned else now)
             key = self._keys.trigger(name, group)
-            all_guards = [guard(self._keys.job(name), held), Guard(key, 0), *guards]
+            all_guards = [guard(self._keys.job(name), job), Guard(key, 0), *guards]
             operations = [Put(key, encode(record)), *beside, self._ran(name, group, record)]
             if await self._commit(all_guards, operations) is not None:
                 return group
@@ -59,7 +65,7 @@ class Requests(Writer):
         planned = f"for {rfc3339(record.at)}" if record.planned else ""
         detail = ": ".join(filter(None, (planned, record.description)))
         action, kind = (Action.USED, ObjectKind.LINK) if record.kind is Trigger.LINK else (Action.RAN, ObjectKind.RUN)
-        return self._act(record.by, action, kind, name, run=str(group), detail=detail)
+        return self._audit(record.by, action, kind, name, run=str(group), detail=detail)
 
     async def reached(self, name: str, group: int) -> None:
         """Return once the mirror shows this run, if the store has it: as a trigger or in flight."""
@@ -78,9 +84,9 @@ class Requests(Writer):
         for request in requests(executions):
             while True:
                 await self._mirror.without(kind, name)
-                if (held := self._mirror.jobs.get(name)) is None:
+                if (job := self._mirror.jobs.get(name)) is None:
                     raise JobNotFound(name)
-                guards = [guard(self._keys.job(name), held), Guard(kind(name), 0)]
+                guards = [guard(self._keys.job(name), job), Guard(kind(name), 0)]
                 if await self._commit(guards, [Put(kind(name), encode(request))]) is not None:
                     break
         await self._mirror.without(kind, name)
@@ -93,7 +99,7 @@ class Requests(Writer):
             self._keys.kill,
             execution,
             lambda old: old or KillRecord(self._now(), by),
-            lambda _, __: self._act(by, Action.ENDED, ObjectKind.RUN, job, run=id),
+            lambda _, __: self._audit(by, Action.ENDED, ObjectKind.RUN, job, run=id),
         )
 
     async def clear(self, name: str, *, by: str) -> None:
@@ -104,7 +110,7 @@ class Requests(Writer):
             self._keys.clear,
             name,
             lambda _: Clear(self._now(), by),
-            lambda _, __: self._act(by, Action.CLEARED, ObjectKind.JOB, name),
+            lambda _, __: self._audit(by, Action.CLEARED, ObjectKind.JOB, name),
         )
 
 
@@ -116,7 +122,7 @@ def _dated_after_job(record: TriggerRecord, job: Job) -> TriggerRecord:
     return msgspec.structs.replace(record, asked=job.since, at=at)
 
 
-# ---- Requests to run fires of the past. Every server may write them; the leader carries them out.
+# ---- Running fires of the past.
 
 
 class Backfills(Writer):
@@ -125,9 +131,9 @@ class Backfills(Writer):
         has changed meanwhile, write nothing and return False."""
         name = job.value.name
         key = self._keys.backfill(name)
-        act = self._act(wanted.by, Action.CREATED, ObjectKind.BACKFILL, name, detail=f"{len(wanted.fires)} fires")
+        audit = self._audit(wanted.by, Action.CREATED, ObjectKind.BACKFILL, name, detail=f"{len(wanted.fires)} fires")
         guards = [guard(self._keys.job(name), job), guard(key, old)]
-        return await self._commit(guards, [Put(key, encode(wanted)), act]) is not None
+        return await self._commit(guards, [Put(key, encode(wanted)), audit]) is not None
 
     async def cancel(self, name: str, *, by: str) -> Backfill | None:
         """Cancel a job's backfill, so that it starts no more fires, and return it; None if there is none. Cancelling it
@@ -140,6 +146,118 @@ class Backfills(Writer):
                 if old is None or old.cancelled
                 else msgspec.structs.replace(old, cancelled=self._now(), cancelled_by=by)
             ),
-            lambda _, __: self._act(by, Action.ENDED, ObjectKind.BACKFILL, name),
+            lambda _, __: self._audit(by, Action.ENDED, ObjectKind.BACKFILL, name),
         )
         return backfill
+
+
+# ---- Signed links, with which a job can be run without an account.
+
+MAX_LINKS: Final = 100
+"""The most links of a job that have not expired."""
+_SWEPT: Final = 20
+"""Expired links of the job that are deleted when a new one is made."""
+
+
+class LinkNotFound(JobError):
+    """There is no such link, or its signature is wrong. The message does not say which."""
+
+    def __init__(self) -> None:
+        super().__init__("", "there is no such link: it is mistyped, or was revoked")
+
+
+class LinkExpired(JobError):
+    """The link has expired, or has been used."""
+
+
+class Links(Writer):
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int], requests: Requests) -> None:
+        super().__init__(store, mirror, now)
+        self._requests = requests
+
+    def of(self, job: str) -> dict[str, Versioned[Link]]:
+        """Return the job's links by id, without those of an earlier job of the same name."""
+        links = self._mirror.links.get(job, {})
+        return {id: link for id, link in links.items() if self._is_current(job, link.value)}
+
+    def _is_current(self, job: str, link: Link) -> bool:
+        current = self._mirror.jobs.get(job)
+        return current is not None and link.since >= current.value.created
+
+    async def create(self, job: str, spec: LinkSpec, *, by: str, usable: Container[str] = ()) -> tuple[str, Link, str]:
+        """Make a link. Return its id, its record and its token, which can't be read again later. Its environment may
+        only name the `usable` secrets.
+
+        Raises JobNotFound, SpecError for wrong parameters, JobError if the job has too many links."""
+        while True:
+            current = self._mirror.jobs.get(job)
+            if current is None:
+                raise JobNotFound(job)
+            env = given_with(usable, current.value.parameters, spec)
+            secret = await self._secret()
+            now = max(self._now(), current.value.since)
+            old = [id for id, link in self._mirror.links.get(job, {}).items() if link.value.expires <= now][:_SWEPT]
+            if len(self.of(job)) - len(old) >= MAX_LINKS:
+                raise JobError("", f"the job has {MAX_LINKS} links already: revoke some")
+            id = secrets.token_hex(8)
+            link = Link(now, now + spec.valid_for, spec.once, by, spec.type, spec.description, env)
+            key = self._keys.link(job, id)
+            operations: list[Operation] = [Put(key, encode(link))]
+            operations += [Delete(self._keys.link(job, other)) for other in old]
+            operations.append(self._audit(by, Action.CREATED, ObjectKind.LINK, job, detail=spec.description))
+            if await self._commit([guard(self._keys.job(job), current), Guard(key, 0)], operations) is not None:
+                return id, link, f"{id}.{signature(secret, job, id, link)}"
+
+    async def revoke(self, job: str, id: str, *, by: str) -> Link | None:
+        """Delete a link and return it as it was; None if there is none."""
+        old, new = await self._update(
+            self._keys.link,
+            (job, id),
+            lambda old: None if old is None or self._is_current(job, old) else old,
+            lambda old, _: self._audit(by, Action.DELETED, ObjectKind.LINK, job, detail=old.description if old else ""),
+        )
+        return old if new is None else None
+
+    def check(self, job: str, token: str) -> Link:
+        """Return the link that a token belongs to. Raises LinkNotFound, and LinkExpired if it can't be used any
+        more."""
+        return self._checked(job, token)[1].value
+
+    async def use(self, job: str, token: str) -> int:
+        """Run the link's job and return the group. The commit that requests the run also counts the use, so a
+        single-use link starts only one run, even if several servers get it at once.
+
+        Raises LinkNotFound, LinkExpired, and what `Requests.trigger` raises."""
+        while True:
+            id, stored = self._checked(job, token)
+            link, key = stored.value, self._keys.link(job, id)
+            used = msgspec.structs.replace(link, used=self._now(), uses=link.uses + 1)
+            group = await self._requests.trigger(
+                job,
+                functools.partial(_trigger, id, link),
+                guards=[guard(key, stored)],
+                beside=[Put(key, encode(used))],
+            )
+            if group is not None:
+                return group
+
+    def _checked(self, job: str, token: str) -> tuple[str, Versioned[Link]]:
+        id, _, signed = token.partition(".")
+        link, secret = self.of(job).get(id), self._mirror.link_secret
+        if link is None or secret is None or not is_signed(secret.value, job, id, link.value, signed):
+            raise LinkNotFound
+        if (fault := link.value.fault(self._now())) is not None:
+            raise LinkExpired("", fault)
+        return id, link
+
+    async def _secret(self) -> LinkSecret:
+        _, secret = await self._update(
+            self._keys.link_secret, None, lambda old: old or LinkSecret(secrets.token_hex(32), self._now())
+        )
+        return secret
+
+
+def _trigger(id: str, link: Link, job: Job, now: int) -> TriggerRecord:
+    """Return the trigger for one use of a link."""
+    env = given(job.parameters, {}, link.env)
+    return TriggerRecord(now, Trigger.LINK, id, env, now, link.type, link.description)

@@ -1,11 +1,11 @@
-"""Secrets: how they are sealed, and those of jobs."""
+"""Secrets in the store."""
 
 from __future__ import annotations
 
 import base64
 import functools
 import os
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from typing import Final, TypeVar
 
 import msgspec
@@ -14,16 +14,16 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
-from dkronpy.catalog.keys import Keys, RecordKind
-from dkronpy.catalog.mirror import Mirror, Versioned
-from dkronpy.catalog.writing import HasDependents, Writer
+from dkronpy.catalog.keys import RecordKind
+from dkronpy.catalog.mirror import Mirror
+from dkronpy.catalog.writing import MOST_NAMED, HasDependents, NamedRecords
 from dkronpy.model.activity import ObjectKind
 from dkronpy.model.channel import ChannelRecord
 from dkronpy.model.credentials import SecretRecord, no_secret, used_by
 from dkronpy.model.fields import SpecError
 from dkronpy.store.contract import Store
 
-# ---- Encrypts secrets for the store, with keys that only the servers have.
+# ---- Encryption, with keys that only the servers have.
 
 _NONCE = 12
 
@@ -75,7 +75,7 @@ def _cipher(key: bytes) -> AESGCM:
     return AESGCM(HKDF(SHA256(), 32, salt=None, info=b"dkronpy secrets in the store").derive(key))
 
 
-# ---- Writes records with secrets, which are sealed.
+# ---- Records that contain secrets.
 
 NOT_SEALED: Final = (
     "can't be stored, because the servers have no key to encrypt it: start every node with the same --encrypt, which "
@@ -89,14 +89,14 @@ class Unusable(Exception):
     """The record doesn't exist, or its secrets can't be read. The message says what to do."""
 
 
-class SealedWriter(Writer):
+class SealedRecords(NamedRecords[_Record]):
     """The servers can read the secrets, users can't."""
 
     _owner = "{}"
     """Whose secrets those of a name are, see `Sealing`."""
 
-    def __init__(self, store: Store, mirror: Mirror, keys: Keys, now: Callable[[], int], sealing: Sealing) -> None:
-        super().__init__(store, mirror, keys, now)
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int], sealing: Sealing) -> None:
+        super().__init__(store, mirror, now)
         self._sealing = sealing
 
     def _seal(self, name: str, secret: bytes) -> str:
@@ -107,7 +107,7 @@ class SealedWriter(Writer):
         """Raises NoKey."""
         return self._sealing.open(self._owner.format(name), sealed)
 
-    async def _seal_all_again(self, kind: RecordKind[str, _Record], records: Mapping[str, Versioned[_Record]]) -> None:
+    async def seal_again(self) -> None:
         """Encrypt all secrets with the primary key, so that older keys can be removed."""
 
         def again(name: str, old: _Record | None) -> _Record | None:
@@ -118,45 +118,53 @@ class SealedWriter(Writer):
             except NoKey:
                 return old
 
-        for name, held in tuple(records.items()):
-            if again(name, held.value) is not held.value:
-                await self._update(kind, name, lambda old, name=name: again(name, old))
+        for name, record in tuple(self._mirror.table(self._kind).items()):
+            if again(name, record.value) is not record.value:
+                await self._update(self._kind, name, functools.partial(again, name))
 
 
 # ---- Secrets of jobs. They can be written, but only runs get them.
 
 
-class Secrets(SealedWriter):
+class JobSecrets(SealedRecords[SecretRecord]):
+    _audited_as = ObjectKind.SECRET
     _owner = "secret {}"
+
+    @property
+    def _kind(self) -> RecordKind[str, SecretRecord]:
+        return self._keys.secret
+
+    def _hidden_changes(self, name: str, old: SecretRecord, new: SecretRecord) -> Sequence[str]:
+        return ("value",) if old.sealed != new.sealed else ()
 
     def opened(self, name: str) -> str:
         """Return the value of a secret. Raises Unusable."""
-        held = self._mirror.secrets.get(name)
-        if held is None:
+        record = self._get(name)
+        if record is None:
             raise Unusable(no_secret(name))
         try:
-            return self._open(name, held.value.sealed).decode()
+            return self._open(name, record.sealed).decode()
         except NoKey:
             fix = f"set it again with dkron secret set {name}, {OLD_KEY}"
             raise Unusable(f"this server does not have the key that encrypts secret {name!r}: {fix}") from None
 
     def faults(self) -> list[str]:
         """Return a message for each secret that this server can't read."""
-        found = list[str]()
+        faults = list[str]()
         for name in sorted(self._mirror.secrets):
             try:
                 self.opened(name)
             except Unusable as error:
-                found.append(str(error))
-        return found
+                faults.append(str(error))
+        return faults
 
     def users(self) -> dict[str, list[str]]:
         """Return the names of the jobs that use each secret, sorted."""
-        found: dict[str, list[str]] = {}
-        for job, held in self._mirror.jobs.items():
-            for name in {name for _, name in used_by(held.value)}:
-                found.setdefault(name, []).append(job)
-        return {name: sorted(jobs) for name, jobs in found.items()}
+        users: dict[str, list[str]] = {}
+        for job, definition in self._mirror.jobs.items():
+            for name in {name for _, name in used_by(definition.value)}:
+                users.setdefault(name, []).append(job)
+        return {name: sorted(jobs) for name, jobs in users.items()}
 
     async def put(
         self, name: str, value: str | None, description: str | None, *, by: str
@@ -174,15 +182,7 @@ class Secrets(SealedWriter):
             except NoKey:
                 raise SpecError([("value", NOT_SEALED)]) from None
 
-        def changed(old: SecretRecord | None, new: SecretRecord) -> tuple[str, ...]:
-            return ("value",) if old is not None and old.sealed != new.sealed else ()
-
-        return await self._update(
-            self._keys.secret,
-            name,
-            make,
-            lambda old, new: self._edit(by, ObjectKind.SECRET, name, old, new, changed(old, new)),
-        )
+        return await self._put(name, make, by=by)
 
     def _holds(self, name: str, record: SecretRecord, value: str) -> bool:
         try:
@@ -196,15 +196,8 @@ class Secrets(SealedWriter):
 
         def check(_: SecretRecord | None) -> None:
             if users := self.users().get(name):
-                shown = list(filter(sees, users))[:10]
+                shown = list(filter(sees, users))[:MOST_NAMED]
                 others = ["others"] if len(shown) < len(users) else []
                 raise HasDependents("name", f"jobs use secret {name!r}: {', '.join(shown + others)}")
 
-        old, _ = await self._update(
-            self._keys.secret, name, check, lambda old, _: self._edit(by, ObjectKind.SECRET, name, old, None)
-        )
-        return old
-
-    async def seal_again(self) -> None:
-        """Encrypt all secrets with the primary key, so that older keys can be removed."""
-        await self._seal_all_again(self._keys.secret, self._mirror.secrets)
+        return await self._delete(name, check, by=by)

@@ -3,21 +3,24 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Callable, Iterable, Sequence
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Sequence
 from contextvars import ContextVar
-from typing import Final, Self, TypeVar
+from typing import Any, ClassVar, Final, Generic, Self, TypeVar
 
 import msgspec
 
-from dkronpy.catalog.keys import Keys, RecordKind, encode
+from dkronpy.catalog.keys import RecordKind, encode
 from dkronpy.catalog.mirror import Mirror, Versioned
-from dkronpy.model import activity
-from dkronpy.model.activity import MAX_DETAIL, Action, AuditEntry, changed_fields
+from dkronpy.model.activity import MAX_DETAIL, Action, AuditEntry, ObjectKind, changed_fields
 from dkronpy.model.job import Job
 from dkronpy.model.records import ConcurrencyGroup
 from dkronpy.store.contract import Conflict, Delete, Guard, Operation, Put, Store
 
-# ---- Why a write to the catalog can't be done.
+# ---- Errors.
+
+MOST_NAMED: Final = 10
+"""The most jobs or tokens that an error names."""
 
 
 class JobError(Exception):
@@ -82,12 +85,18 @@ class Owned(JobError):
         return cls(f"concurrency group {name!r}", group.source, f"dkron group set {name!r} --take")
 
 
-def is_owned(held: Job | ConcurrencyGroup, source: str, take: bool) -> bool:
+def first_names(names: Sequence[str]) -> str:
+    """Return the first names and how many more there are, for an error."""
+    more = f" and {len(names) - MOST_NAMED} more" if len(names) > MOST_NAMED else ""
+    return ", ".join(names[:MOST_NAMED]) + more
+
+
+def is_owned(record: Job | ConcurrencyGroup, source: str, take: bool) -> bool:
     """Whether a job or group comes from another directory than `source` and is not being taken over."""
-    return held.source not in ("", source) and not take
+    return record.source not in ("", source) and not take
 
 
-# ---- How every server writes to the store: with guarded commits that return once the local mirror shows them.
+# ---- Guarded commits, which return once the local mirror shows them.
 
 Id = TypeVar("Id")
 Record = TypeVar("Record")
@@ -101,10 +110,10 @@ class Writer:
     """Base of the classes that write records of one keyspace. `now` gives ns since the epoch. Store errors pass
     through."""
 
-    def __init__(self, store: Store, mirror: Mirror, keys: Keys, now: Callable[[], int]) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int]) -> None:
         self._store = store
         self._mirror = mirror
-        self._keys = keys
+        self._keys = mirror.keys
         self._now = now
 
     async def _update(
@@ -112,25 +121,25 @@ class Writer:
         kind: RecordKind[Id, Record],
         id: Id,
         make: Callable[[Record | None], New],
-        act: Callable[[Record | None, New], Put] | None = None,
+        audit: Callable[[Record | None, New], Put] | None = None,
     ) -> tuple[Record | None, New]:
         """Replace one record by what `make` returns for it, and return both. None stands for an absent record.
 
-        After a conflict, `make` is called again with the new value. Nothing is written if it changes nothing. `act`
-        makes the record of the act from both values."""
+        After a conflict, `make` is called again with the new value. Nothing is written if it changes nothing.
+        `audit` makes the audit entry from both values."""
         key = kind.key(id)
         while True:
-            held = self._mirror.get(kind, id)
-            old = None if held is None else held.value
+            current = self._mirror.get(kind, id)
+            old = None if current is None else current.value
             new = make(old)
             if new == old:
-                if await self._confirm(key, held):
+                if await self._confirm(key, current):
                     return old, new
                 continue
             operations: list[Operation] = [Delete(key) if new is None else Put(key, encode(new))]
-            if act is not None:
-                operations.append(act(old, new))
-            if await self._commit([guard(key, held)], operations) is not None:
+            if audit is not None:
+                operations.append(audit(old, new))
+            if await self._commit([guard(key, current)], operations) is not None:
                 return old, new
 
     async def _commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int | None:
@@ -145,37 +154,37 @@ class Writer:
         await self._mirror.reached(revision)
         return revision
 
-    async def _confirm(self, key: str, held: Versioned[Record] | None) -> bool:
+    async def _confirm(self, key: str, mirrored: Versioned[Record] | None) -> bool:
         """Return whether the store still has a record as the mirror shows it, so that a write that changes nothing can
-        be acknowledged. If not, return once the mirror has changed. Await nothing between reading `held` and this
-        call."""
+        be acknowledged. If not, return once the mirror has changed. Await nothing between reading `mirrored` and
+        this call."""
         shown = self._mirror.revision
         entry = await self._store.get(key)
-        if (0 if entry is None else entry.revision) == (0 if held is None else held.revision):
+        if (0 if entry is None else entry.revision) == (0 if mirrored is None else mirrored.revision):
             return True
         await self._mirror.reached(shown + 1)
         return False
 
-    def _act(
-        self, by: str, action: Action, kind: activity.ObjectKind, name: str = "", *, run: str = "", detail: str = ""
+    def _audit(
+        self, by: str, action: Action, kind: ObjectKind, name: str = "", *, run: str = "", detail: str = ""
     ) -> Put:
-        """Return the operation that records an act. It belongs into the same commit as what was done."""
-        act = AuditEntry(self._now(), by, action, kind, name, run, detail[:MAX_DETAIL], ORIGIN.get())
-        return Put(self._keys.act(act_id(act)), encode(act))
+        """Return the operation that writes an audit entry. It belongs in the commit that it is about."""
+        entry = AuditEntry(self._now(), by, action, kind, name, run, detail[:MAX_DETAIL], ORIGIN.get())
+        return Put(self._keys.audit_entry(audit_id(entry)), encode(entry))
 
-    def _edit(
+    def _audit_edit(
         self,
         by: str,
-        kind: activity.ObjectKind,
+        kind: ObjectKind,
         name: str,
         old: msgspec.Struct | None,
         new: msgspec.Struct | None,
-        more: Iterable[str] = (),
+        more: Sequence[str] = (),
     ) -> Put:
         """Record that an object was created, changed or deleted. `more` names changed fields that neither value
         shows."""
         action = Action.DELETED if new is None else Action.CREATED if old is None else Action.CHANGED
-        return self._act(by, action, kind, name, detail=", ".join((*changed_fields(old, new), *more)))
+        return self._audit(by, action, kind, name, detail=", ".join((*changed_fields(old, new), *more)))
 
     def _free_group(self, job: str, wanted: int) -> int:
         """Return `wanted`, or the next number that no run and no trigger of the job has."""
@@ -184,11 +193,54 @@ class Writer:
         return wanted
 
 
-def act_id(act: AuditEntry) -> str:
-    """Return a new id for an act. Ids sort by time."""
-    return f"{act.at:020d}-{random.getrandbits(24):06x}"
+def audit_id(entry: AuditEntry) -> str:
+    """Return a new id for an audit entry. Ids sort by time."""
+    return f"{entry.at:020d}-{random.getrandbits(24):06x}"
 
 
-def guard(key: str, held: Versioned[Record] | None) -> Guard:
+def guard(key: str, read: Versioned[Record] | None) -> Guard:
     """Return the condition that a record is still as it was read."""
-    return Guard(key, 0 if held is None else held.revision)
+    return Guard(key, 0 if read is None else read.revision)
+
+
+# ---- Things that users name and edit: roles, tokens, concurrency groups, calendars, channels and secrets.
+
+Stored = TypeVar("Stored", bound=msgspec.Struct)
+
+
+class NamedRecords(Writer, ABC, Generic[Stored]):
+    """The records of one kind, by name. Each change is audited in its commit, and made again after a conflict."""
+
+    _audited_as: ClassVar[ObjectKind]
+
+    @property
+    @abstractmethod
+    def _kind(self) -> RecordKind[str, Stored]:
+        """Where the records are stored."""
+
+    def _content(self, record: Stored) -> msgspec.Struct | None:
+        """Return the part of a record that users edit; None if the record only marks a deletion."""
+        return record
+
+    def _hidden_changes(self, name: str, old: Stored, new: Stored) -> Sequence[str]:
+        """Return the changed fields that `_content` doesn't show."""
+        return ()
+
+    def _get(self, name: str) -> Stored | None:
+        current = self._mirror.get(self._kind, name)
+        return None if current is None else current.value
+
+    async def _put(self, name: str, make: Callable[[Stored | None], New], *, by: str) -> tuple[Stored | None, New]:
+        """Replace a record by what `make` returns for it, and return both. None stands for an absent record."""
+
+        def audit(old: Stored | None, new: Any) -> Put:
+            hidden = () if old is None or new is None else self._hidden_changes(name, old, new)
+            before, after = (None if record is None else self._content(record) for record in (old, new))
+            return self._audit_edit(by, self._audited_as, name, before, after, hidden)
+
+        return await self._update(self._kind, name, make, audit)
+
+    async def _delete(self, name: str, check: Callable[[Stored | None], None], *, by: str) -> Stored | None:
+        """Delete a record unless `check` raises an error, and return it as it was; None if there is none."""
+        old, _ = await self._put(name, check, by=by)
+        return old

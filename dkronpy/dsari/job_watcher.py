@@ -10,10 +10,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.catalog.concurrency_groups import ConcurrencyGroups
-from dkronpy.catalog.controls import Sources
-from dkronpy.catalog.jobs import Jobs
-from dkronpy.catalog.mirror import Mirror
+from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.writing import EditConflict, HasDependents, JobError, JobNotFound, ParentNotFound
 from dkronpy.dsari.config_files import signature
 from dkronpy.dsari.jobs import Content, load
@@ -24,7 +21,7 @@ from dkronpy.store.contract import StoreError
 
 log = logging.getLogger(__name__)
 
-# ---- Write the jobs and concurrency groups of a job directory to the store, and remove those that have disappeared.
+# ---- Writes the directory's jobs and concurrency groups to the store, and removes those that have disappeared.
 #
 # Each write fails if the job has changed since it was read, so several servers and users can write at the same time.
 
@@ -36,20 +33,10 @@ class JobWriter:
     """Writes the content of the directory `source` while `is_current` returns true. Jobs that have disappeared are
     disabled and marked (`Job.removed_from`); with `delete` they are deleted with their history."""
 
-    def __init__(
-        self,
-        mirror: Mirror,
-        jobs: Jobs,
-        groups: ConcurrencyGroups,
-        source: str,
-        *,
-        by: str,
-        delete: bool,
-        is_current: Callable[[], bool],
-    ) -> None:
-        self._mirror = mirror
-        self._jobs = jobs
-        self._groups = groups
+    def __init__(self, catalog: Catalog, source: str, *, by: str, delete: bool, is_current: Callable[[], bool]) -> None:
+        self._mirror = catalog.mirror
+        self._jobs = catalog.jobs
+        self._groups = catalog.groups
         self._source = source
         self._by = by
         self._delete = delete
@@ -57,21 +44,21 @@ class JobWriter:
 
     async def define(self, jobs: Mapping[str, Job], groups: Mapping[str, int]) -> list[str]:
         """Write the jobs and groups that differ. Returns the problems. Raises StoreError."""
-        found = [await self._define_group(name, places) for name, places in groups.items()]
+        problems = [await self._define_group(name, places) for name, places in groups.items()]
 
         async def put(name: str) -> None:
             await self._put(jobs[name])
 
-        return [problem for problem in found if problem] + await self._each(jobs, put)
+        return [problem for problem in problems if problem] + await self._each(jobs, put)
 
     def missing(self, jobs: Mapping[str, Job], groups: Mapping[str, int]) -> tuple[list[str], list[str]]:
         """Return the stored jobs and groups that came from the directory but are no longer in it."""
         return (
-            [name for name, held in self._mirror.jobs.items() if name not in jobs and self._ours(held.value)],
+            [name for name, job in self._mirror.jobs.items() if name not in jobs and self._ours(job.value)],
             [
                 name
-                for name, held in self._mirror.concurrency_groups.items()
-                if name not in groups and self._ours(held.value)
+                for name, group in self._mirror.concurrency_groups.items()
+                if name not in groups and self._ours(group.value)
             ],
         )
 
@@ -93,15 +80,15 @@ class JobWriter:
             if parent in known and known[parent].value.removed_from == self._source
         ]
 
-    def _ours(self, found: Job | ConcurrencyGroup) -> bool:
+    def _ours(self, record: Job | ConcurrencyGroup) -> bool:
         """Return whether to remove it if the directory no longer defines it. With `delete` that includes jobs that
         another server has only disabled."""
-        return found.source == self._source or (self._delete and found.removed_from == self._source)
+        return record.source == self._source or (self._delete and record.removed_from == self._source)
 
     async def _put(self, job: Job) -> None:
         """Raises JobError, StoreError."""
-        held = self._mirror.jobs.get(job.name)
-        old = None if held is None else held.value
+        current = self._mirror.jobs.get(job.name)
+        old = None if current is None else current.value
         if (
             old is not None
             and _is_users(old)
@@ -116,14 +103,14 @@ class JobWriter:
 
     async def _remove(self, name: str) -> None:
         """Raises HasDependents, StoreError."""
-        while (held := self._mirror.jobs.get(name)) is not None and self._ours(held.value):
+        while (job := self._mirror.jobs.get(name)) is not None and self._ours(job.value):
             try:
                 if self._delete:
-                    await self._jobs.delete(name, by=self._by, expect=held.revision, take=True)
+                    await self._jobs.delete(name, by=self._by, expect=job.revision, take=True)
                     log.warning("job is no longer in its directory: deleted", extra=self._extra(name))
                 else:
-                    off = msgspec.structs.replace(held.value, source="", removed_from=self._source, disabled=True)
-                    await self._jobs.put(off, by=self._by, expect=held.revision, take=True)
+                    off = msgspec.structs.replace(job.value, source="", removed_from=self._source, disabled=True)
+                    await self._jobs.put(off, by=self._by, expect=job.revision, take=True)
                     log.warning(
                         "job is no longer in its directory: disabled until it is back; its history is kept",
                         extra=self._extra(name),
@@ -134,12 +121,12 @@ class JobWriter:
 
     async def _define_group(self, name: str, places: int) -> str:
         """Define a group. Returns the problem, or an empty string. Raises StoreError."""
-        held = self._mirror.concurrency_groups.get(name)
-        old = ConcurrencyGroup(places) if held is None else held.value
-        if held is not None and _is_users(old) and old.max != places:
+        group = self._mirror.concurrency_groups.get(name)
+        old = ConcurrencyGroup(places) if group is None else group.value
+        if group is not None and _is_users(old) and old.max != places:
             return f"concurrency group {name}: a different group of this name exists outside this directory: delete it"
         try:
-            if held is None or (old.max, old.source) != (places, self._source):
+            if group is None or (old.max, old.source) != (places, self._source):
                 await self._groups.define(name, places, old.description, by=self._by, source=self._source)
         except JobError as error:
             return f"concurrency group {name}: {error}"
@@ -148,18 +135,18 @@ class JobWriter:
     async def _remove_group(self, name: str) -> None:
         """Remove a group from the directory. Unless it is deleted, it keeps its limit, because other jobs may use
         it."""
-        held = self._mirror.concurrency_groups.get(name)
-        if held is None or not self._ours(held.value):
+        group = self._mirror.concurrency_groups.get(name)
+        if group is None or not self._ours(group.value):
             return
         if self._delete:
             await self._groups.undefine(name, by=self._by, source=self._source)
         else:
-            old = held.value
+            old = group.value
             await self._groups.define(name, old.max, old.description, by=self._by, take=True, removed_from=self._source)
         log.warning("concurrency group %s is no longer in its directory", name, extra=self._extra())
 
-    async def _each(self, names: Iterable[str], act: Callable[[str], Awaitable[None]]) -> list[str]:
-        """Call `act` for each job while the content is current. Retries jobs that need another one first, such as
+    async def _each(self, names: Iterable[str], write: Callable[[str], Awaitable[None]]) -> list[str]:
+        """Call `write` for each job while the content is current. Retries jobs that need another one first, such as
         dependents whose parents come later. Returns the problems."""
         left = list(names)
         problems: list[str] = []
@@ -171,7 +158,7 @@ class JobWriter:
                 if number % BATCH == 0:
                     await asyncio.sleep(0)
                 try:
-                    await act(name)
+                    await write(name)
                 except (ParentNotFound, HasDependents) as error:
                     later[name] = error
                 except JobError as error:
@@ -185,12 +172,12 @@ class JobWriter:
         return {"directory": self._source} | ({"job": job} if job else {})
 
 
-def _is_users(found: Job | ConcurrencyGroup) -> bool:
+def _is_users(record: Job | ConcurrencyGroup) -> bool:
     """Return whether a user created it: it has never belonged to a directory."""
-    return not (found.source or found.removed_from)
+    return not (record.source or record.removed_from)
 
 
-# ---- Keep the cluster's jobs in sync with a job directory on this server.
+# ---- Notices when the directory changes.
 #
 # The watcher checks the directory twice a second, and applies it once a change has settled, or at once after `reload`.
 # Jobs record the directory they come from (`Job.source`). Jobs that disappear are removed only after some seconds, as
@@ -204,30 +191,18 @@ RETRY: Final = 5.0
 
 
 class JobWatcher:
-    """Follows one server's job directory. `now` returns ns since the epoch. With `delete`, jobs that disappear are
-    deleted with their history instead of disabled."""
+    """Follows one server's job directory. With `delete`, jobs that disappear are deleted with their history
+    instead of disabled."""
 
-    def __init__(
-        self,
-        path: Path,
-        node: str,
-        mirror: Mirror,
-        jobs: Jobs,
-        groups: ConcurrencyGroups,
-        sources: Sources,
-        now: Callable[[], int],
-        *,
-        delete: bool = False,
-    ) -> None:
+    def __init__(self, path: Path, node: str, catalog: Catalog, *, delete: bool = False) -> None:
         self.report = SourceReport(str(path))
         """The result of the last attempt."""
         self._path = path
         self._node = node
-        self._mirror = mirror
-        self._sources = sources
-        self._now = now
-        self._jobs = jobs
-        self._groups = groups
+        self._catalog = catalog
+        self._mirror = catalog.mirror
+        self._sources = catalog.sources
+        self._now = catalog.now
         self._delete = delete
         self._reload = asyncio.Event()
         self._included: Path | None = None
@@ -290,8 +265,8 @@ class JobWatcher:
             self._report(SourceState.PENDING, content, problems=[f"cannot write to the store: {error}"])
             return False
         if problems is None or not self._sources.holds(self.report.directory, merged.digest):
-            held = self._mirror.sources.get(self.report.directory)
-            who = "another server" if held is None else held.value.by
+            source = self._mirror.sources.get(self.report.directory)
+            who = "another server" if source is None else source.value.by
             newer = f"{who} has newer files in {self._path}: update these files, or send HUP to use them"
             self._report(SourceState.OUTDATED, content, problems=[newer])
             return True
@@ -303,9 +278,7 @@ class JobWatcher:
         again. Returns the problems. Raises StoreError."""
         source, digest, groups = self.report.directory, content.merged.digest, content.config.groups
         writer = JobWriter(
-            self._mirror,
-            self._jobs,
-            self._groups,
+            self._catalog,
             source,
             by=f"directory {self._path} on {self._node}",
             delete=self._delete,
@@ -325,16 +298,16 @@ class JobWatcher:
             self._path,
             source=self.report.directory,
             now=self._now(),
-            stored=[held.value for held in self._mirror.jobs.copy().values()],
+            stored=[job.value for job in self._mirror.jobs.copy().values()],
             calendars=frozenset(
-                name for name, held in self._mirror.calendars.copy().items() if held.value.calendar is not None
+                name for name, record in self._mirror.calendars.copy().items() if record.value.calendar is not None
             ),
             channels=self._mirror.channels.copy(),
         )
 
     def _report(self, state: SourceState, content: Content | None = None, *, problems: Iterable[str]) -> None:
         old = self.report
-        found = () if content is None else tuple(str(warning) for warning in content.warnings)
+        warnings = () if content is None else tuple(str(warning) for warning in content.warnings)
         self.report = SourceReport(
             directory=old.directory,
             state=state,
@@ -343,7 +316,7 @@ class JobWatcher:
             files=old.files if content is None else content.merged.files,
             jobs=old.jobs if content is None else tuple(sorted(content.jobs)),
             problems=tuple(problems),
-            warnings=old.warnings if content is None else found,
+            warnings=old.warnings if content is None else warnings,
         )
         new = self.report
         extra = {"directory": new.directory, "state": new.state.value}

@@ -1,4 +1,4 @@
-"""Converts dsari's jobs and their names."""
+"""Converts dsari's jobs into jobs of the cluster."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from dkronpy.model.units import SECOND, format_duration
 from dkronpy.planning.targeting import JOB_GROUP
 from dkronpy.schedule.hashing import earlier_weekday
 
-# ---- Chooses the names that dsari's jobs have here.
+# ---- Their names.
 
 
 def unique_names(config: DsariConfig, stored: Iterable[Job] = ()) -> dict[str, str]:
@@ -35,15 +35,15 @@ def unique_names(config: DsariConfig, stored: Iterable[Job] = ()) -> dict[str, s
         if is_made_from(job.name, name_for(original)):  # otherwise hash_id was set for other reasons
             former[original] = job.name
             removed += [job.name] if job.removed_from else []
-    found = {job.name: former[job.name] for job in config.jobs if job.name in former}
-    names = Names(taken=[*found.values(), *removed])
-    new = [job.name for job in config.jobs if job.name not in found]
+    chosen = {job.name: former[job.name] for job in config.jobs if job.name in former}
+    names = Names(taken=[*chosen.values(), *removed])
+    new = [job.name for job in config.jobs if job.name not in chosen]
     for original in sorted(new, key=lambda name: name_for(name) != name):  # names that are valid here stay as they are
-        found[original] = names.new(original)
-    return found
+        chosen[original] = names.new(original)
+    return chosen
 
 
-# ---- Convert dsari's jobs into jobs of the cluster.
+# ---- Their definitions.
 
 ANY_SERVER: Final = {"dkron_server": "true:1"}
 """The default tags: a job without tags runs on any one server, because dsari runs it on one machine."""
@@ -92,11 +92,11 @@ def load(
     merged = read(directory)
     config = parse(merged)
     known = {job.name: job for job in stored}
-    found = documents(config, [job for job in known.values() if source in (job.source, job.removed_from)])
+    converted = documents(config, [job for job in known.values() if source in (job.source, job.removed_from)])
     jobs: dict[str, Job] = {}
     problems: list[Problem] = []
     warnings = [*config.warnings]
-    for document in found:
+    for document in converted:
         try:
             job = checked_job(
                 document.value, now=now, old=known.get(document.name), calendars=calendars, channels=channels
@@ -110,19 +110,19 @@ def load(
                 warnings.append(Problem(_place(document, "schedule"), text))
     if problems:
         raise InvalidConfig(problems)
-    return Content(merged, config, found, jobs, tuple(warnings))
+    return Content(merged, config, converted, jobs, tuple(warnings))
 
 
 def documents(config: DsariConfig, stored: Iterable[Job] = ()) -> list[Document]:
     """Convert all jobs. Those in `stored`, from earlier versions of the configuration, keep their names."""
     names = unique_names(config, stored)
-    found: list[Document] = []
+    converted: list[Document] = []
     for job in config.jobs:
         explicit = config.extra.keys() | job.extra.keys()
         only_new = tuple(field for field in RECEIVERS if field not in explicit)
         name = names[job.name]
-        found.append(Document(name, job.name, job.place, _document(name, job, config), only_new))
-    return found
+        converted.append(Document(name, job.name, job.place, _document(name, job, config), only_new))
+    return converted
 
 
 def _place(document: Document, field: str) -> str:
@@ -171,9 +171,9 @@ def _executor_config(job: DsariJob, config: DsariConfig) -> Mapping[str, str]:
         "jenkins_env": job.jenkins,
         "kill_on_shutdown": config.kill_runs,
     }
-    found = {"command": job.command, "kill_grace": format_duration(int(job.grace * SECOND))}
+    options = {"command": job.command, "kill_grace": format_duration(int(job.grace * SECOND))}
     if job.max_execution:
-        found["timeout"] = format_duration(int(job.max_execution * SECOND))
+        options["timeout"] = format_duration(int(job.max_execution * SECOND))
     if env := {**config.environment, **job.environment}:
-        found["env"] = json.dumps(env, ensure_ascii=False)
-    return found | {key: "true" for key, on in switches.items() if on}
+        options["env"] = json.dumps(env, ensure_ascii=False)
+    return options | {key: "true" for key, on in switches.items() if on}

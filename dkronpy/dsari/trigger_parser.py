@@ -22,7 +22,7 @@ from dkronpy.model.units import SECOND, parse_duration
 from dkronpy.schedule import ScheduleError, local_zone
 from dkronpy.schedule.zones import LAST_SECOND, Zone, zone
 
-# ---- Read the time in a trigger file. Ambiguous times are rejected.
+# ---- Times. Ambiguous ones are rejected.
 
 _LONGEST: Final = 100
 _FIRST: Final = 100_000_000
@@ -74,8 +74,8 @@ def parse_trigger_time(text: str, zone: Zone, now: int) -> int:
         text, name = match.groups()
     if _CLOCK.fullmatch(text):
         today = zone.at(now).date()
-        found = (parse_time(f"{today + timedelta(days):%Y/%m/%d} {text}", zone.to_utc) for days in range(-1, 3))
-        ns = next(time for time in found if time >= now - PAST)
+        candidates = (parse_time(f"{today + timedelta(days):%Y/%m/%d} {text}", zone.to_utc) for days in range(-1, 3))
+        ns = next(time for time in candidates if time >= now - PAST)
     else:
         ns = parse_time(text, zone.to_utc)
     if not name:
@@ -94,7 +94,7 @@ def _since_1970(text: str, digits: str, fraction: str) -> int:
     return number * (SECOND // unit) + int(fraction.ljust(9, "0"))
 
 
-# ---- Parse a trigger file of dsari: an object in JSON or YAML that triggers a run of a job.
+# ---- The whole file: an object in JSON or YAML that triggers a run of a job.
 #
 #     {"environment": {"VERSION": "1.2"}, "schedule_time": "2026-11-27 03:00", "schedule_timezone": "Europe/Berlin",
 #      "type": "deploy", "description": "of 1.2", "parameters": {…}, …}
@@ -129,24 +129,26 @@ def parse(content: bytes, suffix: str, *, written_at: int, now: int, timezone: s
 
     `written_at` (ns) is when it was written: the run is due then unless the file says otherwise. `timezone` is for
     times without an offset; "" means this host's. Raises SpecError with all problems."""
-    found = _object(content, suffix)
+    document = _object(content, suffix)
     errors: list[tuple[str, str]] = []
-    fields: dict[str, Any] = {name: found[name] for name in ("type", "description", "parameters") if name in found}
-    fields["env"] = read_environment(found.get("environment") or {}, lambda key, text: errors.append((key, text)))
-    at = _time(found, timezone, now, errors)
+    fields: dict[str, Any] = {
+        name: document[name] for name in ("type", "description", "parameters") if name in document
+    }
+    fields["env"] = read_environment(document.get("environment") or {}, lambda key, text: errors.append((key, text)))
+    at = _time(document, timezone, now, errors)
     try:
         spec = validated(TriggerSpec, fields)
     except SpecError as error:
         errors.extend((_renamed(field), message) for field, message in error.errors)
         spec = TriggerSpec()
-    data = {name: value for name, value in found.items() if name not in _FIELDS}
+    data = {name: value for name, value in document.items() if name not in _FIELDS}
     text = as_json(data) if data else ""
     if len(text) > MAX_DATA:
         errors.append(("", f"has too much data in unknown fields: at most {MAX_DATA} bytes are kept"))
     if errors:
         raise SpecError(errors)
     spec = msgspec.structs.replace(spec, at=max(written_at, 1) if at is None else at)
-    return TriggerFile(spec, text, tuple(_warnings(data, found.get("environment"))))
+    return TriggerFile(spec, text, tuple(_warnings(data, document.get("environment"))))
 
 
 def _warnings(data: Iterable[str], environment: object) -> Iterator[str]:
@@ -168,22 +170,22 @@ def _object(content: bytes, suffix: str) -> dict[str, Any]:
         raise SpecError([("", "is empty: write {}")])
     if not isinstance(value, dict):
         raise SpecError([("", f"must contain an object, at least {{}}, not {kind(value)}")])
-    found = cast("dict[str, Any]", value)
+    document = cast("dict[str, Any]", value)
     try:
-        as_json(found)
+        as_json(document)
     except (ValueError, TypeError, OverflowError, RecursionError) as error:
         raise SpecError([("", f"contains values that JSON does not have: {error}")]) from None
     for name, (ours, types) in _API_NAMES.items():
-        value = found.get(name)
+        value = document.get(name)
         assigns = name == "env" and isinstance(value, str) and "=" in value
-        if ours not in found and (assigns or isinstance(value, types)):
-            found[ours] = found.pop(name)
-    return found
+        if ours not in document and (assigns or isinstance(value, types)):
+            document[ours] = document.pop(name)
+    return document
 
 
-def _time(found: dict[str, Any], timezone: str, now: int, errors: list[tuple[str, str]]) -> int | None:
+def _time(document: dict[str, Any], timezone: str, now: int, errors: list[tuple[str, str]]) -> int | None:
     """Return when the run is due (ns); None if the file does not say it."""
-    name = found.get("schedule_timezone")
+    name = document.get("schedule_timezone")
     name = timezone if name is None else name
     if not isinstance(name, str):
         errors.append(("schedule_timezone", f"must be a string, not {kind(name)}"))
@@ -193,7 +195,7 @@ def _time(found: dict[str, Any], timezone: str, now: int, errors: list[tuple[str
     except ScheduleError as error:
         errors.append(("schedule_timezone", str(error)))
         return None
-    value = found.get("schedule_time")
+    value = document.get("schedule_time")
     if value is None:
         return None
     text = None if isinstance(value, bool) else to_text(value)

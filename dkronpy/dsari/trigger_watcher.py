@@ -1,4 +1,4 @@
-"""Watches a directory of trigger files."""
+"""Watches a directory of dsari's trigger files."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from typing import Final
 from urllib.parse import quote, unquote
 
 from dkronpy.catalog.job_names import find_job
-from dkronpy.catalog.keys import Keys, encode
+from dkronpy.catalog.keys import encode
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.requests import Requests
 from dkronpy.catalog.writing import JobError, JobNotFound
@@ -29,7 +29,7 @@ from dkronpy.store.contract import Guard, Put, Store, StoreError
 
 log = logging.getLogger(__name__)
 
-# ---- File operations on a directory of trigger files, which several servers can share.
+# ---- File operations. Several servers can share the directory.
 #
 # Files are named `<directory>/<job>/trigger.json`, `.yaml` or `.yml`. A server claims one by renaming it, so only one
 # server succeeds. The new name holds the server's name and a number. All calls block. None follows symbolic links, as
@@ -82,13 +82,15 @@ class TriggerDirectory:
             try:
                 with self._opened(job) as directory:
                     for name in () if directory is None else os.listdir(directory):
-                        self._found(job, name, directory, claims, waiting)
+                        self._classify(job, name, directory, claims, waiting)
             except PermissionError as error:  # skip only this job
                 log.debug("cannot read the trigger directory of %s: %s", ascii(job), error)
         claims.sort(key=lambda claim: claim.number)
         return claims, sorted(waiting, key=lambda file: (file.written_at, file.job, file.name))
 
-    def _found(self, job: str, name: str, directory: int | None, claims: list[Claim], waiting: list[Waiting]) -> None:
+    def _classify(
+        self, job: str, name: str, directory: int | None, claims: list[Claim], waiting: list[Waiting]
+    ) -> None:
         match = _CLAIM.fullmatch(name)
         if match is None and name not in FILES:
             return
@@ -200,7 +202,7 @@ class TriggerDirectory:
             os.close(descriptor)
 
 
-# ---- Turn dsari's trigger files into runs, each exactly once, even if servers share the directory and crash.
+# ---- Turns the files into runs, each exactly once, even if servers share the directory and crash.
 #
 # A server handles its claims in order. The commit that triggers the run also stores the claim's number as the server's
 # mark (`FileMark`), and fails if the mark has changed. The file is deleted afterwards. So if a claimed file is still
@@ -226,7 +228,6 @@ class TriggerWatcher:
         node: str,
         store: Store,
         mirror: Mirror,
-        keys: Keys,
         requests: Requests,
         now: Callable[[], int],
     ) -> None:
@@ -234,7 +235,7 @@ class TriggerWatcher:
         self._node = node
         self._store = store
         self._mirror = mirror
-        self._keys = keys
+        self._keys = mirror.keys
         self._requests = requests
         self._now = now
         self._wake = asyncio.Event()
@@ -322,10 +323,10 @@ class TriggerWatcher:
         changed in the meantime.
 
         Raises SpecError, JobError or ValueError for an invalid file."""
-        held = find_job(self._mirror, claim.job)
-        if held is None:
+        target = find_job(self._mirror, claim.job)
+        if target is None:
             raise JobNotFound(claim.job)
-        now, timezone = self._now(), held.value.timezone
+        now, timezone = self._now(), target.value.timezone
         spec, data, warnings = await asyncio.to_thread(
             parse, content, claim.suffix, written_at=min(written_at, now), now=now, timezone=timezone
         )
@@ -333,7 +334,7 @@ class TriggerWatcher:
             log.warning("trigger file: %s", ascii(warning), extra={"job": claim.job})
         by, key = claim.node, self._keys.file_mark(claim.node)
         return await self._requests.trigger(
-            held.value.name,
+            target.value.name,
             lambda job, now: to_trigger(spec, job.parameters, now=now, by=by, kind=Trigger.FILE, data=data, past=True),
             guards=[Guard(key, revision)],
             beside=[Put(key, encode(FileMark(claim.number)))],

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple, cast
 from dkronpy.model.environment import as_env
 from dkronpy.model.scalars import kind, text_of
 
-# ---- Problems in a configuration.
+# ---- What is wrong, and where.
 
 
 class Problem(NamedTuple):
@@ -30,7 +30,7 @@ class InvalidConfig(Exception):
         self.problems = problems
 
 
-# ---- Read the variables in dsari's files, and other values that are used as text.
+# ---- Variables, and other values that are used as text.
 
 MAX_BITS: Final = 1000
 """The largest whole number, in bits."""
@@ -39,15 +39,15 @@ MAX_BITS: Final = 1000
 def read_environment(value: object, reject: Callable[[str, str], object]) -> dict[str, str]:
     """Return the variables in `environment`: an object, a list or lines. Calls `reject` with the key and the text of
     each problem."""
-    found: dict[str, str] = {}
+    environment: dict[str, str] = {}
     try:
         variables = as_env(value)
     except ValueError as error:
         reject("environment", str(error))
-        return found
+        return environment
     if not isinstance(variables, dict):
         reject("environment", f"must be an object, as in environment: {{LEVEL: 1}}, not {kind(value)}")
-        return found
+        return environment
     for name, part in cast("dict[str, object]", variables).items():
         if not name or "=" in name or "\0" in name:
             reject("environment", f"{name[:80]!r} is not a valid name of a variable")
@@ -56,8 +56,8 @@ def read_environment(value: object, reject: Callable[[str, str], object]) -> dic
         elif (text := to_text(part)) is None or "\0" in text:
             reject(f"environment.{name[:80]}", "must be a string or a number")
         else:
-            found[name] = text
-    return found
+            environment[name] = text
+    return environment
 
 
 def to_text(value: object) -> str | None:

@@ -17,10 +17,10 @@ from dkronpy.planning.exclusions import Exclusions
 
 async def load_board(resources: Resources, epoch: int) -> Board:
     """Load the board from the mirror. Subscribe to the mirror before anything else is awaited."""
-    edits = await unadopted_edits(resources.mirror, resources.jobs)
+    edits = await unadopted_edits(resources.mirror, resources.catalog.jobs)
     now = resources.now()
-    found = snapshot(resources.mirror, edits, now)
-    return Board(found, epoch=epoch, rng=resources.rng, now=now, notify_after=resources.notify_after)
+    content = snapshot(resources.mirror, edits, now)
+    return Board(content, epoch=epoch, rng=resources.rng, now=now, notify_after=resources.notify_after)
 
 
 def apply_change(board: Board, change: Change) -> bool:
@@ -63,49 +63,49 @@ async def unadopted_edits(mirror: Mirror, jobs: Jobs) -> dict[str, Sequence[Edit
 
     The edits of a job are read once, and later ones come from the mirror's watch. So this ends even if jobs are edited
     all the time. Take the snapshot before anything else is awaited, or newer edits are missing."""
-    found: dict[str, list[Edit]] = {}
+    by_job: dict[str, list[Edit]] = {}
     gaps = mirror.gaps
 
     def changed(changes: Sequence[Change]) -> None:
         for change in changes:
-            if change.kind == "edits" and change.name in found:
-                _add(found[change.name], change.new)
+            if change.kind == "edits" and change.name in by_job:
+                _add(by_job[change.name], change.new)
 
     unsubscribe = mirror.subscribe(changed)
     try:
         while True:
             if mirror.gaps != gaps:
                 gaps = mirror.gaps
-                found.clear()
-            missing = _missing(mirror, found)
+                by_job.clear()
+            missing = _missing(mirror, by_job)
             if not missing:
-                return {name: edits for name, edits in found.items() if edits}
+                return {name: edits for name, edits in by_job.items() if edits}
             for name in missing:
                 later: list[Edit] = []
-                found[name] = later
+                by_job[name] = later
                 edits = [edit for edit in await jobs.edits(name) if edit.since >= _adopted(mirror, name)]
                 for edit in later:
                     _add(edits, edit)
-                found[name] = edits
+                by_job[name] = edits
     finally:
         unsubscribe()
 
 
-def _missing(mirror: Mirror, found: dict[str, list[Edit]]) -> list[str]:
-    """Return the jobs whose edits have to be read. A new job needs no reading: its only edit is added to `found`."""
+def _missing(mirror: Mirror, by_job: dict[str, list[Edit]]) -> list[str]:
+    """Return the jobs whose edits have to be read. A new job needs no reading: its only edit is added to `by_job`."""
     missing: list[str] = []
-    for name, held in mirror.jobs.items():
-        job, state = held.value, mirror.states.get(name)
+    for name, definition in mirror.jobs.items():
+        job, state = definition.value, mirror.states.get(name)
         if job.since == (0 if state is None else state.value.adopted):
             continue
-        edits = found.get(name)
+        edits = by_job.get(name)
         if edits and edits[-1].since >= job.since:
             continue
         if state is None and job.since == job.created:
-            found[name] = [Edit(job.since, job=job)]
+            by_job[name] = [Edit(job.since, job=job)]
         else:
             missing.append(name)
-    missing.extend(name for name in mirror.states if name not in mirror.jobs and name not in found)
+    missing.extend(name for name in mirror.states if name not in mirror.jobs and name not in by_job)
     return missing
 
 
@@ -117,32 +117,32 @@ def _add(edits: list[Edit], edit: Edit) -> None:
 def snapshot(mirror: Mirror, edits: dict[str, Sequence[Edit]], now: int) -> Snapshot:
     """Return the mirror's content as a board needs it. In a store without a cursor, scheduling begins now (ns)."""
     return Snapshot(
-        jobs={name: held.value for name, held in mirror.jobs.items()},
-        states={name: held.value for name, held in mirror.states.items()},
-        executions=[held.value for runs in mirror.executions.values() for held in runs.values()],
-        triggers={key: held.value for key, held in mirror.triggers.items()},
-        kills={key: held.value.by for key, held in mirror.kills.items()},
+        jobs={name: job.value for name, job in mirror.jobs.items()},
+        states={name: state.value for name, state in mirror.states.items()},
+        executions=[execution.value for runs in mirror.executions.values() for execution in runs.values()],
+        triggers={key: trigger.value for key, trigger in mirror.triggers.items()},
+        kills={key: kill.value.by for key, kill in mirror.kills.items()},
         edits=edits,
         cursor=Cursor(now) if mirror.cursor is None else mirror.cursor.value,
-        calendars={name: held.value for name, held in mirror.calendars.items()},
+        calendars={name: calendar.value for name, calendar in mirror.calendars.items()},
         pause=None if mirror.pause is None else mirror.pause.value,
         env={} if mirror.settings is None else mirror.settings.value.env,
-        backfills={name: held.value for name, held in mirror.backfills.items()},
-        dependents={run: held.value.children for run, held in mirror.run_records.items() if held.value.children},
-        imported={name: held.value for name, held in mirror.imported.items()},
-        reports={run: held.value for run, held in mirror.host_reports.items()},
-        channels={name: held.value.channel for name, held in mirror.channels.items()},
-        notifications={id: held.value for id, held in mirror.notifications.items()},
-        alarms={name: held.value for name, held in mirror.alarms.items()},
+        backfills={name: backfill.value for name, backfill in mirror.backfills.items()},
+        dependents={run: record.value.children for run, record in mirror.run_records.items() if record.value.children},
+        imported={name: runs.value for name, runs in mirror.imported.items()},
+        reports={run: report.value for run, report in mirror.host_reports.items()},
+        channels={name: record.value.channel for name, record in mirror.channels.items()},
+        notifications={id: notification.value for id, notification in mirror.notifications.items()},
+        alarms={name: alarm.value for name, alarm in mirror.alarms.items()},
         reports_sent=frozenset(
-            held.value.executions[place].key
-            for held in mirror.run_records.values()
-            for place in held.value.reports_sent
+            record.value.executions[place].key
+            for record in mirror.run_records.values()
+            for place in record.value.reports_sent
         ),
-        limits={name: held.value.max for name, held in mirror.concurrency_groups.items()},
+        limits={name: group.value.max for name, group in mirror.concurrency_groups.items()},
     )
 
 
 def _adopted(mirror: Mirror, name: str) -> int:
-    held = mirror.states.get(name)
-    return 0 if held is None else held.value.adopted
+    state = mirror.states.get(name)
+    return 0 if state is None else state.value.adopted

@@ -69,20 +69,20 @@ class ClockCorrection:
         self.fault = ""
 
     async def _correction_time(self) -> int | None:
-        mirror, jobs = self._resources.mirror, self._resources.jobs
+        mirror, jobs = self._resources.mirror, self._resources.catalog.jobs
         edits = await self._retry(lambda: unadopted_edits(mirror, jobs))
-        written = [*(held.value.since for held in mirror.jobs.values()), *(found[-1].since for found in edits.values())]
-        states = (held.value for held in mirror.states.values())
+        written = [*(job.value.since for job in mirror.jobs.values()), *(of_job[-1].since for of_job in edits.values())]
+        states = (state.value for state in mirror.states.values())
         return correction.correction_time(self._cursor(), states, written, self._resources.now())
 
     def _cursor(self) -> Cursor:
-        held = self._resources.mirror.cursor
-        return Cursor(0) if held is None else held.value
+        cursor = self._resources.mirror.cursor
+        return Cursor(0) if cursor is None else cursor.value
 
     async def _correct(self, now: int) -> None:
         """Correct everything after `now` (ns). If an earlier leader has begun this, `now` is its time."""
         mirror, cursor = self._resources.mirror, self._cursor()
-        by = max(cursor.time, *(held.value.since for held in mirror.jobs.values()), now) - now
+        by = max(cursor.time, *(job.value.since for job in mirror.jobs.values()), now) - now
         self.fault = f"the clock was {whole_seconds(by)} ahead: correcting what was decided too early"
         log.warning("%s", self.fault)
         names = iter(sorted({*mirror.jobs, *mirror.states}))
@@ -105,9 +105,9 @@ class ClockCorrection:
         if deposed:
             raise deposed[0]
         await self._correct_others(max(now, self._resources.now()))
-        held = mirror.cursor
-        if held is not None:
-            guard = Guard(self._resources.keys.cursor(), held.revision)
+        current = mirror.cursor
+        if current is not None:
+            guard = Guard(self._resources.keys.cursor(), current.revision)
             new = correction.rewound_cursor(cursor, now)
             await self._commit([guard], [Put(self._resources.keys.cursor(), encode(new))])
         log.warning(
@@ -134,26 +134,28 @@ class ClockCorrection:
         resources, mirror = self._resources, self._resources.mirror
         job, state = _value(mirror.jobs.get(name)), _value(mirror.states.get(name))
         adopted = job is not None and job.since <= now and state is not None and state.adopted == job.since
-        edits = [] if adopted else await self._retry(lambda: resources.jobs.edits(name))
+        edits = [] if adopted else await self._retry(lambda: resources.catalog.jobs.edits(name))
         if state is not None:
             runs = self._runs(name)
             records = await self._retry(lambda: self._records(name, correction.rewound(now)))
-            held = correction.adopted_definitions(state, job, edits)
+            definitions = correction.adopted_definitions(state, job, edits)
             # In a thread, because a job that ran every second for days has many fires.
-            found = await asyncio.to_thread(correction.correct_job, name, state, held, runs, records, cursor, now)
-            self._early += found.early
-            if found.state != state:
-                await self._commit([], [Put(resources.keys.state(name), encode(found.state))])
+            corrected = await asyncio.to_thread(
+                correction.correct_job, name, state, definitions, runs, records, cursor, now
+            )
+            self._early += corrected.early
+            if corrected.state != state:
+                await self._commit([], [Put(resources.keys.state(name), encode(corrected.state))])
             changes: list[Operation] = [
                 Delete(resources.keys.run(name, group))
                 if run is None
                 else Put(resources.keys.run(name, group), encode(run.record))
-                for group, run in found.runs.items()
+                for group, run in corrected.runs.items()
             ]
             for batch in batches(changes):
                 await self._commit([], batch)
-            if found.records:
-                await self._retry(lambda: resources.history.rewrite(name, found.records))
+            if corrected.records:
+                await self._retry(lambda: resources.history.rewrite(name, corrected.records))
         for old, edit in correction.corrected_edits(edits, max(now, resources.now())).items():
             await self._move_edit(name, old, edit)
 
@@ -161,53 +163,55 @@ class ClockCorrection:
         """Change the time from which an edit applies."""
         keys, mirror = self._resources.keys, self._resources.mirror
         while True:
-            held, state = mirror.jobs.get(name), _value(mirror.states.get(name))
+            job, state = mirror.jobs.get(name), _value(mirror.states.get(name))
             operations: list[Operation] = [Delete(keys.edit(name, old)), Put(keys.edit(name, edit.since), encode(edit))]
-            if held is not None and held.value.since == old:
+            if job is not None and job.value.since == old:
                 operations.append(Put(keys.job(name), encode(edit.job)))
             if state is not None and (changed := correction.with_revision(state, old, edit.since)) != state:
                 operations.append(Put(keys.state(name), encode(changed)))
-            if await self._commit([Guard(keys.job(name), 0 if held is None else held.revision)], operations):
+            if await self._commit([Guard(keys.job(name), 0 if job is None else job.revision)], operations):
                 return
 
     def _runs(self, name: str) -> list[Run]:
         """Return the job's runs in the store."""
         by_group: dict[int, list[Execution]] = {}
-        for held in self._resources.mirror.executions.get(name, {}).values():
-            by_group.setdefault(held.value.group, []).append(held.value)
+        for execution in self._resources.mirror.executions.get(name, {}).values():
+            by_group.setdefault(execution.value.group, []).append(execution.value)
         records = self._resources.mirror.run_records
-        return [Run(found, records[name, group].value.children) for group, found in by_group.items()]
+        return [Run(executions, records[name, group].value.children) for group, executions in by_group.items()]
 
     async def _records(self, name: str, since: int) -> list[Execution]:
         """Return the job's records in the history since this time (ns), and older ones that reach beyond it."""
         history = self._resources.history
-        found: list[Execution] = []
+        recent: list[Execution] = []
         cursor: str | None = None
         while True:
             page = await history.query(Query(job=name, since=since), limit=PAGE, cursor=cursor)
-            found += page.executions
+            recent += page.executions
             cursor = page.cursor
             if cursor is None:
                 break
         # Retention merges records of fires that did not run, even across some that ran and are no longer kept.
         older = await history.query(Query(job=name, states=IDLE, until=since - 1), limit=LONG_RECORDS)
-        return found + [execution for execution in older.executions if execution.last >= since]
+        return recent + [execution for execution in older.executions if execution.last >= since]
 
     async def _correct_others(self, now: int) -> None:
         """Correct the pause, the calendars and the job directories."""
         keys, mirror = self._resources.keys, self._resources.mirror
-        if (held := mirror.pause) is not None and (pause := correction.corrected_pause(held.value, now)) != held.value:
-            await self._commit([Guard(keys.pause(), held.revision)], [Put(keys.pause(), encode(pause))])
-        for name, held in list(mirror.calendars.items()):
-            if (record := correction.corrected_calendar(held.value, now)) != held.value:
+        if (paused := mirror.pause) is not None and (
+            pause := correction.corrected_pause(paused.value, now)
+        ) != paused.value:
+            await self._commit([Guard(keys.pause(), paused.revision)], [Put(keys.pause(), encode(pause))])
+        for name, calendar in list(mirror.calendars.items()):
+            if (record := correction.corrected_calendar(calendar.value, now)) != calendar.value:
                 await self._commit(
-                    [Guard(keys.calendar(name), held.revision)], [Put(keys.calendar(name), encode(record))]
+                    [Guard(keys.calendar(name), calendar.revision)], [Put(keys.calendar(name), encode(record))]
                 )
-        for directory, held in list(mirror.sources.items()):
-            if held.value.newest > now:
-                record = msgspec.structs.replace(held.value, newest=now)
+        for directory, source in list(mirror.sources.items()):
+            if source.value.newest > now:
+                record = msgspec.structs.replace(source.value, newest=now)
                 await self._commit(
-                    [Guard(keys.source(directory), held.revision)], [Put(keys.source(directory), encode(record))]
+                    [Guard(keys.source(directory), source.revision)], [Put(keys.source(directory), encode(record))]
                 )
 
     async def _commit(self, guards: Sequence[Guard], operations: Iterable[Operation]) -> bool:
@@ -242,5 +246,5 @@ class ClockCorrection:
                 delay = min(delay * 2, RETRY_MAX)
 
 
-def _value(held: Versioned[T] | None) -> T | None:
-    return None if held is None else held.value
+def _value(record: Versioned[T] | None) -> T | None:
+    return None if record is None else record.value

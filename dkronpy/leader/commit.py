@@ -7,17 +7,14 @@ import random
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 
-from dkronpy.catalog.jobs import Jobs
+from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror, Versioned
-from dkronpy.catalog.output_feed import OutputFeed
-from dkronpy.catalog.secrets import Unusable
 from dkronpy.config import Settings
 from dkronpy.election.claims import Deposed
 from dkronpy.history.contract import History
 from dkronpy.leader.notifier import FailureLog, Send
 from dkronpy.metrics import Metrics
-from dkronpy.model.credentials import no_secret
 from dkronpy.model.member import Member
 from dkronpy.model.records import Cursor, Epoch
 from dkronpy.planning.step import Step
@@ -34,12 +31,7 @@ from dkronpy.store.contract import (
     Unavailable,
 )
 
-# ---- The store, the history and everything else that a leader needs.
-
-
-def without_secrets(name: str) -> str:
-    """Raise Unusable: nobody has set any secrets."""
-    raise Unusable(no_secret(name))
+# ---- The parts of the server that outlast a term.
 
 
 async def no_other_clocks(fresh: bool) -> str | None:
@@ -53,9 +45,8 @@ class Resources:
     store: Store
     keys: Keys
     mirror: Mirror
-    jobs: Jobs
+    catalog: Catalog
     history: History
-    feed: OutputFeed
     metrics: Metrics
     failure_log: FailureLog
     settings: Callable[[], Settings]
@@ -71,8 +62,6 @@ class Resources:
     """How long (ns) to wait after a failure for others before people are told."""
     holds_lease: Callable[[], bool]
     """Returns whether this server renewed its lease so recently that nodes may start executions for it."""
-    secret: Callable[[str], str] = without_secrets
-    """Returns the value of a job's secret. Raises Unusable."""
     compare_clock: Callable[[bool], Awaitable[str | None]] = no_other_clocks
     """Compares this server's clock with those of the others, unless that happened recently; with `True`, in any case.
     Returns why this server may not lead, or None if its clock is right."""

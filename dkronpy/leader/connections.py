@@ -9,7 +9,6 @@ from typing import Final
 
 from aiohttp import ClientError
 
-from dkronpy.catalog.controls import Executors
 from dkronpy.election.claims import Outdated
 from dkronpy.leader.commit import Resources
 from dkronpy.leader.sessions import NodeClocks, Session, Sessions
@@ -43,20 +42,22 @@ class ExecutorKeeper:
         self._offers = offers
         self._mirror = resources.mirror
         self._members = resources.members
-        self._executors = Executors(resources.store, resources.mirror, resources.keys, resources.now)
+        self._executors = resources.catalog.executors
 
     async def run(self) -> None:
         """Work until cancelled."""
         while True:
             for _ in range(LOOKS):
                 await asyncio.sleep(INTERVAL)
-                await self._write({found.name: found for found in news(self._stored, self._offers, self._members())})
-            used = {held.value.executor for held in self._mirror.jobs.values()} if self._stored else set[str]()
+                await self._write(
+                    {description.name: description for description in news(self._stored, self._offers, self._members())}
+                )
+            used = {job.value.executor for job in self._mirror.jobs.values()} if self._stored else set[str]()
             await self._write(dict.fromkeys(self._stored.keys() - used - offered(self._offers, self._members())))
 
     @property
     def _stored(self) -> dict[str, Description]:
-        return {name: held.value for name, held in self._mirror.executors.items()}
+        return {name: description.value for name, description in self._mirror.executors.items()}
 
     async def _write(self, changes: Mapping[str, Description | None]) -> None:
         for name, description in changes.items():
@@ -71,11 +72,11 @@ def news(stored: Mapping[str, Description], offers: Offers, members: Sequence[Me
 
     If nodes have different versions of a package, the store keeps the description that it has. So a new option can be
     used once all nodes know it."""
-    found: dict[str, list[Description]] = {}
+    by_name: dict[str, list[Description]] = {}
     for node in sorted(offers):
         for description in offers[node]:
-            found.setdefault(description.name, []).append(description)
-    for name, versions in found.items():
+            by_name.setdefault(description.name, []).append(description)
+    for name, versions in by_name.items():
         if name not in stored or (stored[name] not in versions and not _awaited(name, offers, members)):
             yield versions[0]
 
@@ -87,11 +88,11 @@ def _awaited(name: str, offers: Offers, members: Sequence[Member]) -> bool:
 
 def offered(offers: Offers, members: Sequence[Member]) -> set[str]:
     """Return the executors that some node has, also one that is away."""
-    here = {description.name for found in offers.values() for description in found}
+    here = {description.name for of_node in offers.values() for description in of_node}
     return here.union(*(member.executors for member in members if member.status in EXPECTED))
 
 
-# ---- Keeps the leader in session with every node.
+# ---- Opens a session with a node, and another whenever it ends.
 
 RETRY_FIRST, RETRY_MAX = 0.1, 1.0
 """Seconds between attempts to reach a node."""

@@ -38,7 +38,7 @@ RETRY = 2.0
 
 
 @dataclass(frozen=True, slots=True)
-class _Held:
+class _InHistory:
     """A job's figures in the history."""
 
     age: tuple[int, int]
@@ -63,7 +63,7 @@ class FigureKeeper:
         self._jobs = jobs
         self._states = dict(states)
         self._folded = folded
-        self._held: dict[str, _Held] = {}
+        self._in_history: dict[str, _InHistory] = {}
         self._loaded = False
         self._due: dict[str, float] = {}
         """Jobs whose figures in the history are outdated, with the time (on the loop's clock) by which they have to be
@@ -81,7 +81,7 @@ class FigureKeeper:
         for name, state in states.items():
             self._rows.pop(name, None)
             if state is None:
-                for table in (self._states, self._held, self._due, self._full):
+                for table in (self._states, self._in_history, self._due, self._full):
                     table.pop(name, None)
             else:
                 self._states[name] = state
@@ -94,15 +94,15 @@ class FigureKeeper:
 
     def rows(self, jobs: Iterable[str]) -> list[JobRow]:
         """Return the figures of those jobs that have a state."""
-        found: list[JobRow] = []
+        rows: list[JobRow] = []
         for name in jobs:
             row = self._rows.get(name)
             if row is None:
                 if (state := self._states.get(name)) is None:
                     continue
                 row = self._rows[name] = self._row(name, state)
-            found.append(row)
-        return found
+            rows.append(row)
+        return rows
 
     async def run(self) -> None:
         """Read the figures in the history, then write changes, until cancelled."""
@@ -121,12 +121,12 @@ class FigureKeeper:
 
     def _note(self, name: str, state: JobState) -> None:
         """Remember to write the job's figures if the history lacks them."""
-        figures, held = state.figures, self._held.get(name)
-        if not figures.changes if held is None else held.age >= figures.age:
+        figures, stored = state.figures, self._in_history.get(name)
+        if not figures.changes if stored is None else stored.age >= figures.age:
             return
         clock = asyncio.get_running_loop().time
         self._due.setdefault(name, clock() + self._history.figures_delay)
-        through = held.observed if held is not None and held.age[0] == figures.origin else 0
+        through = stored.observed if stored is not None and stored.age[0] == figures.origin else 0
         if figures.observed - through >= ENOUGH and name not in self._full:
             self._full[name] = None
             self._wake.set()
@@ -149,7 +149,7 @@ class FigureKeeper:
         while True:
             page = await self._history.figures(after=after, limit=PAGE)
             known = [of for of in page if of.job in self._states]
-            self._remember(known, await asyncio.to_thread(_all_held, known, self._quantiles))
+            self._remember(known, await asyncio.to_thread(_summaries, known, self._quantiles))
             if len(page) < PAGE:
                 break
             after = page[-1].job
@@ -168,27 +168,27 @@ class FigureKeeper:
             dsari_names = {name: self._dsari_name(name) for name in states}
             new = await asyncio.to_thread(_folded, states, older, dsari_names)
             await self._history.write_figures(new)
-            self._remember(new, await asyncio.to_thread(_all_held, new, self._quantiles))
+            self._remember(new, await asyncio.to_thread(_summaries, new, self._quantiles))
             for name in names:
                 self._due.pop(name, None)
                 self._full.pop(name, None)
                 if (state := self._states.get(name)) is not None:
                     self._note(name, state)
 
-    def _remember(self, figures: Sequence[JobFigures], read: Sequence[_Held]) -> None:
-        for of, held in zip(figures, read, strict=True):
+    def _remember(self, figures: Sequence[JobFigures], read: Sequence[_InHistory]) -> None:
+        for of, stored in zip(figures, read, strict=True):
             if of.job in self._states:
-                self._held[of.job] = held
+                self._in_history[of.job] = stored
                 self._rows.pop(of.job, None)
                 self._folded(of.job, (of.figures.origin, of.figures.observed))
 
     def _row(self, name: str, state: JobState) -> JobRow:
-        figures, held = state.figures, self._held.get(name)
+        figures, stored = state.figures, self._in_history.get(name)
         values: Values | None = ((), ())
-        if figures.first_recent == 1 or (held is None and self._loaded):
+        if figures.first_recent == 1 or (stored is None and self._loaded):
             values = None
-        elif held is not None and held.age[0] == figures.origin:
-            values = held.values
+        elif stored is not None and stored.age[0] == figures.origin:
+            values = stored.values
         counts = state.success_count, state.error_count
         return JobRow(
             name, *counts, figures, last_of(state), values, state.missed_count, dsari_name=self._dsari_name(name)
@@ -212,7 +212,7 @@ def _folded(
     states: Mapping[str, JobState], older: Mapping[str, JobFigures], dsari_names: Mapping[str, str]
 ) -> list[JobFigures]:
     """Return the figures of each job, with recent observations folded into those of the history."""
-    found: list[JobFigures] = []
+    folded: list[JobFigures] = []
     for name, state in states.items():
         figures, old = state.figures, older.get(name)
         if old is None or old.figures.origin != figures.origin:
@@ -225,8 +225,8 @@ def _folded(
         latencies = _fold(name, old.latencies, [latency for _, latency in pairs])
         kept = msgspec.structs.replace(figures, recent=b"")
         counts = state.success_count, state.error_count
-        found.append(JobFigures(name, *counts, kept, last_of(state), durations, latencies, dsari_names[name]))
-    return found
+        folded.append(JobFigures(name, *counts, kept, last_of(state), durations, latencies, dsari_names[name]))
+    return folded
 
 
 def _fold(name: str, digest: bytes, values: Collection[float]) -> bytes:
@@ -241,5 +241,5 @@ def _fold(name: str, digest: bytes, values: Collection[float]) -> bytes:
         return fold(b"", list(values))
 
 
-def _all_held(figures: Iterable[JobFigures], quantiles: Sequence[float]) -> list[_Held]:
-    return [_Held(of.figures.age, of.figures.observed, stored_quantiles(of, quantiles)) for of in figures]
+def _summaries(figures: Iterable[JobFigures], quantiles: Sequence[float]) -> list[_InHistory]:
+    return [_InHistory(of.figures.age, of.figures.observed, stored_quantiles(of, quantiles)) for of in figures]

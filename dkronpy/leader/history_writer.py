@@ -168,15 +168,15 @@ class HistoryWriter:
                 await self._history.write([_shortened(executions[0])], ())
 
     async def _write_late_report(self, report: Ended) -> None:
-        held = await self._history.get(*report.key)
-        if held is not None and (held.state is State.LOST or held == held.outline):
-            held = finished(held, report)
-            await self._write([held], [])
+        execution = await self._history.get(*report.key)
+        if execution is not None and (execution.state is State.LOST or execution == execution.outline):
+            execution = finished(execution, report)
+            await self._write([execution], [])
         tail = _tail(report)
-        if held is not None and tail is not None:
+        if execution is not None and tail is not None:
             await self._write([], [tail])
         # Without a record, the job has been deleted, and its output isn't needed.
-        output = report.size if held is None or tail is not None else 0
+        output = report.size if execution is None or tail is not None else 0
         self._stored(Stored((), [report.key], [(report.key, output)]))
         self._feed.grew(report.key)
 

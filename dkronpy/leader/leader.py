@@ -65,12 +65,12 @@ class Leader:
         self._reporter = Reporter(
             board,
             history,
-            resources.feed,
+            resources.catalog.feed,
             resources.settings,
             self._wake.set,
             resources.metrics.reported,
         )
-        self._history = HistoryWriter(history, resources.feed, self._acknowledge, self._reporter.output_coming)
+        self._history = HistoryWriter(history, resources.catalog.feed, self._acknowledge, self._reporter.output_coming)
         self.sessions = Sessions(
             epoch.value,
             board.inbox,
@@ -79,7 +79,7 @@ class Leader:
             holds_lease=resources.holds_lease,
             wake=self._wake.set,
             started=self._reporter.started,
-            secret=resources.secret,
+            secret=resources.catalog.secrets.opened,
         )
         board.spools = self.sessions.spools
         self._figures = FigureKeeper(history, resources.metrics.text.quantiles, board.jobs, board.states, self._folded)
@@ -108,17 +108,17 @@ class Leader:
     @property
     def faults(self) -> list[str]:
         """What keeps this leader from working, as messages for people."""
-        found: list[str] = []
+        faults: list[str] = []
         if self._committer.failing is not None:
-            found.append(f"can't write to the store: {self._committer.failing}")
+            faults.append(f"can't write to the store: {self._committer.failing}")
         if self._history.fault is not None:
-            found.append(f"can't write to the history: {self._history.fault}")
+            faults.append(f"can't write to the history: {self._history.fault}")
         if (head := self._board.timeline.head()) is not None:
             overdue = (self._resources.now() - head[0]) / 1e9
             late = min(overdue, asyncio.get_running_loop().time() - self._progress)
             if late > OVERDUE:
-                found.append(f"fires are due, but none has been decided for {late:.0f} s")
-        return found
+                faults.append(f"fires are due, but none has been decided for {late:.0f} s")
+        return faults
 
     def stop(self) -> None:
         """Make `run` return as soon as the current step is committed and acted on."""

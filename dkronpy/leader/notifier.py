@@ -146,10 +146,10 @@ def _message(execution: Execution) -> str | None:
         return f"{fires} {state.value}: {error or execution.reason.replace('_', ' ')}"
     if state not in VERBS:
         return None
-    found = f"an execution {VERBS[state]} on {execution.node}"
+    message = f"an execution {VERBS[state]} on {execution.node}"
     if execution.started is not None and execution.finished is not None and state is not State.LOST:
         took = max(execution.finished - execution.started, 0)
-        found += f" after {format_duration(took - took % (SECOND // 1000))}"
+        message += f" after {format_duration(took - took % (SECOND // 1000))}"
     if execution.exit_code is not None:
-        found += f", exit code {execution.exit_code}"
-    return f"{found}: {error}" if error else found
+        message += f", exit code {execution.exit_code}"
+    return f"{message}: {error}" if error else message

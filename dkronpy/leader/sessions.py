@@ -1,4 +1,4 @@
-"""The leader's sessions with the nodes."""
+"""The leader's sessions with the nodes, and what it knows of their clocks."""
 
 from __future__ import annotations
 
@@ -117,7 +117,7 @@ def _status(run: ExecutionStatus, ahead: int) -> ExecutionStatus:
     return msgspec.structs.replace(run, started=started, ended=run.ended and _ended(run.ended, ahead))
 
 
-# ---- The leader's sessions with the nodes: sends them orders, and puts what they report into the board's inbox.
+# ---- Sends the nodes their orders, and puts what they report into the board's inbox.
 
 
 class Session(Protocol):

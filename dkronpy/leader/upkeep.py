@@ -1,4 +1,4 @@
-"""The leader's upkeep of the history: copying acts, indexing, pruning and deleting."""
+"""The leader's upkeep of the history: pruning, copying the audit log, indexing and deleting."""
 
 from __future__ import annotations
 
@@ -77,8 +77,8 @@ def output_limit(settings: Settings, jobs: Mapping[str, Versioned[Job]]) -> Outp
     """Return how much the history keeps of each job's outputs: what the job says, or else the settings."""
 
     def limit(name: str) -> int:
-        held = jobs.get(name)
-        own = {} if held is None else limits(held.value.retention)
+        job = jobs.get(name)
+        own = {} if job is None else limits(job.value.retention)
         return own.get("output", settings.retention_output)
 
     return limit
@@ -95,11 +95,11 @@ def trusted_limits(policy: Retention, steady: int) -> Retention:
 
 def _own(jobs: Mapping[str, Versioned[Job]], default: Retention) -> dict[str, Retention]:
     """Return the policies of jobs that have their own. What such a policy leaves out comes from `default`."""
-    found: dict[str, Retention] = {}
-    for name, held in jobs.items():
-        if own := limits(held.value.retention):
-            found[name] = replace(default, **own)
-    return found
+    policies: dict[str, Retention] = {}
+    for name, job in jobs.items():
+        if own := limits(job.value.retention):
+            policies[name] = replace(default, **own)
+    return policies
 
 
 # ---- Copies the audit log from the store to the history, and deletes what is no longer kept in either.
@@ -107,22 +107,22 @@ def _own(jobs: Mapping[str, Versioned[Job]], default: Retention) -> dict[str, Re
 EVERY: Final = 10.0
 """Seconds between two rounds."""
 KEPT: Final = 1000
-"""How many acts stay in the store after they are in the history. Servers of older releases show only these."""
+"""How many entries stay in the store after they are in the history. Servers of older releases show only these."""
 KEPT_ALONE: Final = 10_000
-"""How many acts the store keeps if they have no other place."""
+"""How many entries the store keeps if they have no other place."""
 _AT_ONCE: Final = 500
 
 
 class AuditKeeper:
-    """`acts` is the record in the history; None if the acts stay in the store. `retention` (ns) limits their age."""
+    """`audit_log` is the history's; None if the entries stay in the store. `retention` (ns) limits their age."""
 
-    def __init__(self, store: Store, mirror: Mirror, acts: AuditLog | None, retention: int | None) -> None:
+    def __init__(self, store: Store, mirror: Mirror, audit_log: AuditLog | None, retention: int | None) -> None:
         self._store = store
         self._mirror = mirror
-        self._acts = acts
+        self._audit_log = audit_log
         self._retention = retention
         self._copied: dict[str, int] = {}
-        """The revision of each act of the store that is in the history."""
+        """The revision of each entry of the store that is in the history."""
 
     async def run(self, leading: Callable[[], bool]) -> None:
         """Work while this server leads, until cancelled."""
@@ -144,39 +144,41 @@ class AuditKeeper:
                 failures.failed("can't move acts to the history, trying again: %s", error)
 
     async def step(self, now: int) -> None:
-        """Do one round. `now` (ns) is 0 if the clock can't be trusted to tell the age of acts. Raises StoreError and
+        """Do one round. `now` (ns) is 0 if the clock can't be trusted to tell the age of entries. Raises StoreError and
         HistoryError."""
         expired = "" if self._retention is None else f"{max(now - self._retention, 0):020d}"
-        held = self._mirror.activity
-        if self._acts is None:
-            ids = sorted(held)
+        entries = self._mirror.activity
+        if self._audit_log is None:
+            ids = sorted(entries)
             old = ids[:-KEPT_ALONE]
             await self._forget(old + [id for id in ids[len(old) :] if id < expired])
             return
-        await self._copy(self._acts)
-        await self._forget([id for id in sorted(held)[:-KEPT] if self._copied.get(id) == held[id].revision])
+        await self._copy(self._audit_log)
+        await self._forget([id for id in sorted(entries)[:-KEPT] if self._copied.get(id) == entries[id].revision])
         if expired:
-            await self._acts.prune(expired)
+            await self._audit_log.prune(expired)
 
-    async def _copy(self, acts: AuditLog) -> None:
-        held = dict(self._mirror.activity)
-        self._copied = {id: revision for id, revision in self._copied.items() if id in held}
-        new = [id for id, act in held.items() if self._copied.get(id) != act.revision]
+    async def _copy(self, audit_log: AuditLog) -> None:
+        entries = dict(self._mirror.activity)
+        self._copied = {id: revision for id, revision in self._copied.items() if id in entries}
+        new = [id for id, entry in entries.items() if self._copied.get(id) != entry.revision]
         for start in range(0, len(new), _AT_ONCE):
             part = new[start : start + _AT_ONCE]
-            await acts.write({id: held[id].value for id in part})
-            self._copied |= {id: held[id].revision for id in part}
+            await audit_log.write({id: entries[id].value for id in part})
+            self._copied |= {id: entries[id].revision for id in part}
 
     async def _forget(self, ids: Sequence[str]) -> None:
-        """Delete acts from the store, unless they have changed meanwhile."""
-        key = self._mirror.keys.act
+        """Delete entries from the store, unless they have changed meanwhile."""
+        key = self._mirror.keys.audit_entry
         for start in range(0, len(ids), MAX_PARTS // 2):
-            part = [(id, held) for id in ids[start : start + MAX_PARTS // 2] if (held := self._mirror.activity.get(id))]
+            part = [
+                (id, entry) for id in ids[start : start + MAX_PARTS // 2] if (entry := self._mirror.activity.get(id))
+            ]
             if not part:
                 continue
             try:
                 await self._store.commit(
-                    [Guard(key(id), held.revision) for id, held in part], [Delete(key(id)) for id, _ in part]
+                    [Guard(key(id), entry.revision) for id, entry in part], [Delete(key(id)) for id, _ in part]
                 )
             except Conflict:
                 return  # the next round deletes the others
@@ -229,10 +231,10 @@ class Deletion:
         """Delete a job's history, as a record in the store requests."""
 
         async def work() -> None:
-            held = self._resources.mirror.clears.get(name)
-            if held is not None:
-                await self._delete_history(name, held.value.until)
-                self._inbox.cleared.append((name, held.value.until))
+            request = self._resources.mirror.clears.get(name)
+            if request is not None:
+                await self._delete_history(name, request.value.until)
+                self._inbox.cleared.append((name, request.value.until))
                 self._wake()
 
         self._queue.put_nowait(work)
@@ -253,7 +255,7 @@ class Deletion:
 
         async def work() -> None:
             try:
-                await self._resources.jobs.delete(name, by="ephemeral")
+                await self._resources.catalog.jobs.delete(name, by="ephemeral")
             except JobError as error:
                 log.warning("can't delete an ephemeral job that has succeeded: %s", error, extra={"job": name})
             except StoreError as error:

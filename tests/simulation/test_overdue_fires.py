@@ -49,7 +49,7 @@ class Follower:
             self._epoch = self._world.epoch
             self.fires.restart()
         await self.fires.check()
-        return self.fires.found
+        return self.fires.overdue
 
 
 _TABLES = ("jobs", "states", "calendars")

@@ -22,20 +22,11 @@ from dkronpy.api.app import build
 from dkronpy.api.context import Services
 from dkronpy.api.definitions import checked_job
 from dkronpy.api.job_json import JobJson
-from dkronpy.catalog.accounts import Roles, Sessions, Tokens
-from dkronpy.catalog.audit import Archive, ArchivedStore, Auditor, unarchived
-from dkronpy.catalog.calendars import Calendars
-from dkronpy.catalog.channels import Channels
-from dkronpy.catalog.concurrency_groups import ConcurrencyGroups
-from dkronpy.catalog.controls import Controls
-from dkronpy.catalog.external_runs import Pings, Records
-from dkronpy.catalog.jobs import Jobs
+from dkronpy.catalog.audit import Archive
+from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.links import Links
 from dkronpy.catalog.mirror import Mirror
-from dkronpy.catalog.output_feed import OutputFeed
-from dkronpy.catalog.requests import Backfills, Requests
-from dkronpy.catalog.secrets import Sealing, Secrets
+from dkronpy.catalog.secrets import Sealing
 from dkronpy.config import Settings
 from dkronpy.gossip.gossip import KeyReport
 from dkronpy.history.contract import History
@@ -138,15 +129,8 @@ class ApiNode:
     store: Store
     history: History
     mirror: Mirror
-    jobs: Jobs
-    groups: ConcurrencyGroups
-    channels: Channels
-    secrets: Secrets
-    controls: Controls
-    roles: Roles
-    tokens: Tokens
+    catalog: Catalog
     keys: Keys
-    feed: OutputFeed
     cluster: FakeCluster
     settings: Settings
     faults: list[str] = field(default_factory=list)
@@ -172,11 +156,11 @@ class ApiNode:
     async def grow(self, execution: Execution, offset: int, data: bytes) -> None:
         """Store a piece of an execution's output, as the leader does."""
         await self.history.write([], [OutputChunk(*execution.key, offset, data)])
-        self.feed.grew(execution.key)
+        self.catalog.feed.grew(execution.key)
 
     async def state(self, name: str, **changes: Any) -> None:
-        held = self.mirror.states.get(name)
-        state = msgspec.structs.replace(JobState() if held is None else held.value, **changes)
+        old = self.mirror.states.get(name)
+        state = msgspec.structs.replace(JobState() if old is None else old.value, **changes)
         await self.write(Put(self.keys.state(name), encode(state)))
 
     async def write(self, *operations: Operation) -> None:
@@ -189,11 +173,11 @@ async def api_node(
     *,
     store: Store | None = None,
     history: History | None = None,
-    archive: Archive = unarchived,
+    archive: Archive | None = None,
     **settings: Any,
 ) -> AsyncGenerator[ApiNode]:
     """Run a node with this store and history, in memory by default, and these `settings`. `archive` receives its
-    acts."""
+    audit entries."""
     kept = store or MemoryStore()
     ended = history or MemoryHistory()
     await kept.open()
@@ -201,43 +185,21 @@ async def api_node(
     keys = Keys("dkron")
     mirror = Mirror(kept, keys)
     config = Settings.model_validate({"server": True, "node_name": NODE, "data_dir": directory, **settings})
-    feed, cluster = OutputFeed(), FakeCluster(config.node_name)
+    cluster = FakeCluster(config.node_name)
     faults: list[str] = []
     messenger: Any = FakeMessenger()
 
     def now() -> int:
         return time.time_ns() if node.now is None else node.now
 
-    catalog = ArchivedStore(kept, keys, archive), mirror, keys, now
-    jobs, requests = Jobs(*catalog), Requests(*catalog)
-    groups, controls = ConcurrencyGroups(*catalog), Controls(*catalog)
-    sealing = Sealing(lambda: node.store_keys)
-    channels, secrets = Channels(*catalog, sealing), Secrets(*catalog, sealing)
-    acts = Auditor(kept, mirror, keys, now, archive)
-    roles, tokens = Roles(*catalog), Tokens(*catalog)
-    records = Records(*catalog, ended, feed)
+    catalog = Catalog(kept, mirror, ended, now, Sealing(lambda: node.store_keys), archive)
     services = Services(
         settings=lambda: node.settings,
         mirror=mirror,
-        jobs=jobs,
-        backfills=Backfills(*catalog),
-        requests=requests,
-        records=records,
-        pings=Pings(*catalog, records),
-        links=Links(catalog[0], mirror, keys, requests, now),
-        calendars=Calendars(*catalog),
-        channels=channels,
-        secrets=secrets,
+        catalog=catalog,
         messenger=messenger,
-        groups=groups,
-        controls=controls,
-        acts=acts,
-        sessions=Sessions(*catalog),
-        roles=roles,
-        tokens=tokens,
         history=ended,
         cluster=cluster,
-        feed=feed,
         metrics=Metrics(),
         now=now,
         faults=lambda: node.faults,
@@ -245,22 +207,16 @@ async def api_node(
         stale_since=lambda: None if mirror.healthy else SEEN,
         sources=lambda: node.sources,
     )
-    running = [asyncio.create_task(mirror.run()), asyncio.create_task(acts.run())]
+    # Not `catalog.run`: its periodic writes would change the store at times that tests can't foresee.
+    running = [asyncio.create_task(mirror.run()), asyncio.create_task(catalog.auditor.run())]
     await mirror.loaded.wait()
     node = ApiNode(
         app=web.Application(),
         store=kept,
         history=ended,
         mirror=mirror,
-        jobs=jobs,
-        groups=groups,
-        channels=channels,
-        secrets=secrets,
-        controls=controls,
-        roles=roles,
-        tokens=tokens,
+        catalog=catalog,
         keys=keys,
-        feed=feed,
         cluster=cluster,
         settings=config,
         faults=faults,
@@ -292,7 +248,7 @@ async def _serve(directory: Path, port: int, jobs: int) -> None:
                 "executor_config": {"command": "date"},
                 "tags": {"dkron_server": "true:1"},
             }
-            await node.jobs.put(checked_job(job, now=0), by="test")
+            await node.catalog.jobs.put(checked_job(job, now=0), by="test")
             run = Execution(f"job{number}", GROUP, 1, NODE, State.SUCCESS, started=GROUP, finished=GROUP + 1)
             if number % 2:
                 await node.finish(run, b"some output\n")

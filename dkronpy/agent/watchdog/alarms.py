@@ -119,12 +119,12 @@ class AlarmKeeper:
         return ""
 
     async def _raise(self, name: str, fault: Fault, lasted: float) -> None:
-        held = self._mirror.open_alarms.get(name)
-        if held is None:
+        raised = self._mirror.open_alarms.get(name)
+        if raised is None:
             log.error("alarm %s: %s", name, fault.text)
             alarm = Alarm(fault.text, self._now() - int(lasted * SECOND), self._name, fault.node)
             await self._write(self._alarms.begin(name, alarm))
-        elif held.by != self._name and held.by not in self._alive():
+        elif raised.by != self._name and raised.by not in self._alive():
             await self._write(self._alarms.take_over(name, self._name))
 
     async def _write(self, writing: Coroutine[Any, Any, None]) -> None:
@@ -135,8 +135,10 @@ class AlarmKeeper:
             self._failure = str(error) or "the store does not answer"
 
 
-# ---- The faults that can become alarms, as messages. The first sentence says what is wrong and becomes the subject of
-# a mail. The others say what that means and what to do. `docs/notifications.md` lists the alarms.
+# ---- The messages of faults.
+#
+# The first sentence says what is wrong and becomes the subject of a mail. The others say what that means and what to
+# do. `docs/notifications.md` lists the alarms.
 
 LASTING: Final = 300.0
 """Seconds after which most faults become alarms. A node can restart in that time."""
@@ -163,7 +165,7 @@ OF_LEADER: Final = frozenset({"channel", "history", "node", "node-clock", "pause
 def server_faults(name: str, faults: Faults, expiring: Sequence[str], data_dir: Path) -> dict[str, Fault]:
     """Return the faults of one server: those in `faults` that don't concern the whole cluster, certificates that are
     `expiring`, and a disk that is nearly full."""
-    found = {
+    by_kind = {
         "runner": (f"{name} can't start jobs", faults.get("runner", ())),
         "clock": (f"{name} can't lead, because its clock is wrong", faults.get("clock", ())),
         "certificates": (f"{name} has a problem with its certificates", (*faults.get("certificates", ()), *expiring)),
@@ -171,7 +173,7 @@ def server_faults(name: str, faults: Faults, expiring: Sequence[str], data_dir: 
     }
     return {
         f"{kind}/{name}": Fault(f"{title}. {_sentences(texts)}", LASTING)
-        for kind, (title, texts) in found.items()
+        for kind, (title, texts) in by_kind.items()
         if texts
     }
 
@@ -200,7 +202,7 @@ def cluster_faults(
 ) -> dict[str, Fault]:
     """Return the faults that the leader reports. `offsets` has the seconds by which each node's clock is ahead, and
     `history_away` those for which the history has not been writable."""
-    found = {
+    faults = {
         f"node/{node.name}": Fault(
             f"The node {node.name} is gone. It gets no runs, and those that were on it are lost unless it comes back "
             "soon. Check its machine and its network. If you have removed it for good, this ends after a day.",
@@ -213,13 +215,13 @@ def cluster_faults(
     for name, offset in offsets.items():
         if abs(offset) > CLOCK_OFF:
             where = "ahead of" if offset > 0 else "behind"
-            found[f"node-clock/{name}"] = Fault(
+            faults[f"node-clock/{name}"] = Fault(
                 f"The clock of the node {name} is {abs(offset):.0f} s {where} the leader's. Its jobs start on time but "
                 "see the wrong time. Set its clock, and keep it right with NTP.",
                 LASTING,
             )
     if history_away > 0:
-        found["history"] = Fault(
+        faults["history"] = Fault(
             "The run history can't be written. Jobs still run, and their results wait on the nodes' disks. Check that "
             "the history's database is up, has free space, and can be reached from the servers.",
             HISTORY_AWAY,
@@ -227,11 +229,11 @@ def cluster_faults(
     if pause is not None and pause.holds and now - pause.since > LONG_PAUSE:
         by = f" by {pause.by}" if pause.by else ""
         reason = f": {pause.reason}" if pause.reason else ""
-        found["pause"] = Fault(
+        faults["pause"] = Fault(
             f"All scheduling has been paused for more than a day. It was paused{by} at {_time(pause.since)}{reason}. "
             "To resume it: dkron unpause"
         )
-    return found
+    return faults
 
 
 def failing_channels(notifications: Iterable[Notification]) -> dict[str, Fault]:

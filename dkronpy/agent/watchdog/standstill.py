@@ -152,7 +152,7 @@ class StandstillReporter:
 
     async def _tell(self, standstill: Standstill) -> None:
         """Send the message to every channel that has not got it yet."""
-        channels = {name: held.value.channel for name, held in self._mirror.channels.items()}
+        channels = {name: record.value.channel for name, record in self._mirror.channels.items()}
         wanted = {name for name, channel in channels.items() if channel.cluster or channel.default} - self._sent
         now = self._now()
         subject = Subject(ALARM, Outage(Problem.FAULT, since=self._since, due=now, detail=standstill.text))

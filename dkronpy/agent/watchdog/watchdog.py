@@ -113,14 +113,14 @@ class OverdueFires:
         self._mirror = mirror
         self._history = history
         self._now = now
-        self.found: dict[str, int] = {}
+        self.overdue: dict[str, int] = {}
         """The jobs with an overdue fire, and its time (ns)."""
         self._exclusions = Exclusions()
         self.restart()
 
     def restart(self) -> None:
         """Forget what was found. Only fires from now on count."""
-        self.found.clear()
+        self.overdue.clear()
         self._jobs: Iterator[str] = iter(())
         """The jobs that are still to be checked in this round."""
         self._begun = self._after = self._now()
@@ -129,33 +129,33 @@ class OverdueFires:
     async def check(self) -> None:
         """Check the fires that were found earlier, then the next jobs."""
         now = self._now()
-        for name, fire in [*self.found.items()]:
-            held = self._mirror.jobs.get(name)
-            if held is None or held.value.since >= fire or self._is_decided(held.value, fire) is True:
-                del self.found[name]
+        for name, fire in [*self.overdue.items()]:
+            job = self._mirror.jobs.get(name)
+            if job is None or job.value.since >= fire or self._is_decided(job.value, fire) is True:
+                del self.overdue[name]
         begun = time.perf_counter()
-        while len(self.found) < MOST and time.perf_counter() - begun < SHARE:
+        while len(self.overdue) < MOST and time.perf_counter() - begun < SHARE:
             name = next(self._jobs, None)
             if name is None:
                 self._after, self._begun = max(self._after, self._begun - LATE), now
                 self._jobs = iter([*self._mirror.jobs])
-                self._exclusions = Exclusions({name: held.value for name, held in self._mirror.calendars.items()})
+                self._exclusions = Exclusions({name: record.value for name, record in self._mirror.calendars.items()})
                 return
-            held = self._mirror.jobs.get(name)
-            fire = None if held is None else self._due(held, now - LATE)
-            if held is None or fire is None:
+            job = self._mirror.jobs.get(name)
+            fire = None if job is None else self._due(job, now - LATE)
+            if job is None or fire is None:
                 continue
-            decided = self._is_decided(held.value, fire)
+            decided = self._is_decided(job.value, fire)
             if decided is None:
                 if not await self._is_recorded(name, fire):
-                    self.found[name] = fire
+                    self.overdue[name] = fire
                 return  # at most one query each time
             if not decided:
-                self.found[name] = fire
+                self.overdue[name] = fire
 
-    def _due(self, held: Versioned[Job], until: int) -> int | None:
+    def _due(self, definition: Versioned[Job], until: int) -> int | None:
         """Return the job's first fire of this round that is due by `until`, if there is one."""
-        job, after = held.value, max(self._after, held.value.since)
+        job, after = definition.value, max(self._after, definition.value.since)
         if after >= until or (schedule := readable_schedule(job)) is None:
             return None
         fire = next_fire(job, schedule, after)
@@ -164,7 +164,7 @@ class OverdueFires:
     def _is_decided(self, job: Job, fire: int) -> bool | None:
         """Return whether the leader has decided a fire; None if only the history can tell."""
         mirror = self._mirror
-        state = held.value if (held := mirror.states.get(job.name)) is not None else JobState()
+        state = stored.value if (stored := mirror.states.get(job.name)) is not None else JobState()
         cursor = mirror.cursor.value if mirror.cursor is not None else Cursor(0)
         if state.spent or any(sweep.start <= fire <= sweep.to for sweep in cursor.sweeps):
             return True  # the leader knows it, and decides it after the newer ones
@@ -186,14 +186,14 @@ class OverdueFires:
         """Return whether the history has a record of this fire, or of a later one. Assume so if it does not answer."""
         try:
             async with asyncio.timeout(HISTORY_TIMEOUT):
-                found = await self._history.query(Query(job=name), limit=1)
+                newest = await self._history.query(Query(job=name), limit=1)
         except (HistoryError, TimeoutError) as error:
             log.debug("can't check a fire: %s", error or "the history does not answer", extra={"job": name})
             return True
-        return any(max(execution.group, execution.last) >= fire for execution in found.executions)
+        return any(max(execution.group, execution.last) >= fire for execution in newest.executions)
 
 
-# ---- The watchdog of a server: notices when the cluster can't schedule, and sees to it that people are told.
+# ---- Notices when the cluster can't schedule, and sees to it that people are told.
 
 INTERVAL: Final = 5.0
 """Seconds between two checks for faults."""
@@ -314,8 +314,8 @@ class Watchdog:
         """Return the current faults by the name of their alarm."""
         around = self._around
         lead, mirror = around.metrics.lead, around.mirror
-        found = server_faults(self._name, around.faults(), around.expiring(), around.settings.data_dir)
-        found |= cluster_faults(
+        faults = server_faults(self._name, around.faults(), around.expiring(), around.settings.data_dir)
+        faults |= cluster_faults(
             around.nodes(),
             mirror.drains.keys(),
             around.offsets(),
@@ -323,13 +323,13 @@ class Watchdog:
             None if mirror.pause is None else mirror.pause.value,
             around.now(),
         )
-        found |= failing_channels(held.value for held in mirror.notifications.values())
+        faults |= failing_channels(notification.value for notification in mirror.notifications.values())
         recently = time.monotonic() - CALLED
-        found |= {f"server/{name}": cut_off(name) for name, at in self._standstill.cut_off.items() if at > recently}
+        faults |= {f"server/{name}": cut_off(name) for name, at in self._standstill.cut_off.items() if at > recently}
         leader, overdue = around.leader(), self._overdue()
         if leader is not None and overdue and not self._idle():
-            found["fires"] = overdue_fires(leader, overdue)
-        return found
+            faults["fires"] = overdue_fires(leader, overdue)
+        return faults
 
     def _find_standstill(self) -> Standstill | None:
         """Return why nobody can commit a notification, or None if the leader can."""
@@ -349,7 +349,7 @@ class Watchdog:
         """Return jobs with a fire that should have been decided long ago, and its time (ns)."""
         lead = self._around.metrics.lead
         if lead is None:
-            return self._fires.found
+            return self._fires.overdue
         head = lead.board.timeline.head()
         return {head[1]: head[0]} if head is not None and lead.lag * SECOND > LATE else {}
 
@@ -362,5 +362,5 @@ class Watchdog:
     def _alive(self, *, servers: bool) -> set[str]:
         """Return the living nodes, or only the living servers."""
         nodes = self._around.nodes()
-        found = {node.name for node in nodes if node.alive and (not servers or node.tags.get("server") == "true")}
-        return found | {self._name}
+        names = {node.name for node in nodes if node.alive and (not servers or node.tags.get("server") == "true")}
+        return names | {self._name}

@@ -16,7 +16,6 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.catalog.controls import Sources
 from dkronpy.dsari import job_watcher as module
 from dkronpy.dsari.config_files import read
 from dkronpy.dsari.job_watcher import JobWatcher
@@ -45,9 +44,7 @@ async def node(tmp_path: Path) -> AsyncIterator[ApiNode]:
 
 
 def directory(node: ApiNode, path: Path, name: str = "n1", source: str = "", *, delete: bool = False) -> JobWatcher:
-    now: Callable[[], int] = time.time_ns
-    sources = Sources(node.store, node.mirror, node.keys, now)
-    made = JobWatcher(path, name, node.mirror, node.jobs, node.groups, sources, now, delete=delete)
+    made = JobWatcher(path, name, node.catalog, delete=delete)
     if source:  # the same path on another machine
         made.report = SourceReport(source)
     return made
@@ -114,7 +111,7 @@ async def test_jobs_follow_the_directory(node: ApiNode, tmp_path: Path) -> None:
         )
         write(path, {"jobs": {"b": {"command": "changed"}, "c": {"command": "c"}}})
         await until(lambda: held(node) == {"b": "changed", "c": "c"})
-        edits = await node.jobs.edits("b")
+        edits = await node.catalog.jobs.edits("b")
         assert [edit.by for edit in edits] == [f"directory {path} on n1"] * 2
 
 
@@ -251,7 +248,7 @@ async def test_servers_of_the_previous_version_delete_nothing(node: ApiNode, tmp
 async def test_the_newest_release_decides_how_shared_files_are_read(node: ApiNode, tmp_path: Path) -> None:
     path = tmp_path / "etc"
     write(path, "jobs: {a: {command: release 1.10}}", "dsari.yaml")
-    sources, written = Sources(node.store, node.mirror, node.keys, time.time_ns), read(path).newest
+    sources, written = node.catalog.sources, read(path).newest
 
     async def older(changed: int) -> bool:
         """Claim as a server of the release before does, whose digests and times differ."""
@@ -395,7 +392,7 @@ async def test_an_equal_job_is_adopted(node: ApiNode, tmp_path: Path) -> None:
     one = directory(node, path)
     async with running(one):
         await until(lambda: one.report.state is SourceState.APPLIED)
-    await node.jobs.change("b", lambda job: job, by="me", take=True)
+    await node.catalog.jobs.change("b", lambda job: job, by="me", take=True)
     assert node.mirror.jobs["b"].value.source == ""
     other = directory(node, path)
     async with running(other):
@@ -525,12 +522,14 @@ async def test_servers_that_write_at_the_same_time_agree(node: ApiNode, tmp_path
     async with running(*servers):
         await until(lambda: all(one.report.state is SourceState.APPLIED for one in servers))
         assert len(node.mirror.jobs) == 30
-        assert {len(await node.jobs.edits(name)) for name in node.mirror.jobs} == {1}, "each job should be written once"
+        assert {len(await node.catalog.jobs.edits(name)) for name in node.mirror.jobs} == {1}, (
+            "each job should be written once"
+        )
         before = {one: one.report.digest for one in servers}
         write(path, {"jobs": {"j0": {"command": "b"}}})
         await until(lambda: all(one.report.digest != before[one] for one in servers))
         await until(lambda: held(node) == {"j0": "b"})
-        assert {len(await node.jobs.edits(name)) for name in node.mirror.jobs} == {2}, (
+        assert {len(await node.catalog.jobs.edits(name)) for name in node.mirror.jobs} == {2}, (
             "each job should be disabled once"
         )
     assert [one.report.problems for one in servers] == [()] * 3

@@ -104,15 +104,15 @@ class Cluster:
         self._stack.callback(following.cancel)
         await mirror.loaded.wait()
         if not mirror.jobs:
-            jobs = Jobs(store, mirror, self.keys, time.time_ns)
+            jobs = Jobs(store, mirror, time.time_ns)
             for job in ("a", "b"):
                 await jobs.put(Job(job, 0, schedule="@manually"), by="test")
             parameters = (Parameter("N", ParameterType.INTEGER),)
             await jobs.put(Job("c", 0, schedule="@manually", parameters=parameters), by="test")
         store.fate = fate or Fate()
         claims = MortalClaims(self.directory, store.fate)
-        requests = Requests(store, mirror, self.keys, time.time_ns)
-        return TriggerWatcher(claims, name, store, mirror, self.keys, requests, lambda: time.time_ns() + ahead)
+        requests = Requests(store, mirror, time.time_ns)
+        return TriggerWatcher(claims, name, store, mirror, requests, lambda: time.time_ns() + ahead)
 
     def write(self, job: str, content: Any = None, name: str = "trigger.json") -> None:
         """Write a file with an older time."""
@@ -171,7 +171,7 @@ async def test_a_file_triggers_a_run(cluster: Cluster) -> None:
 
 async def test_a_job_is_found_by_its_name_in_dsari(cluster: Cluster) -> None:
     server = await cluster.server("n1")
-    jobs = Jobs(cluster.mirror._store, cluster.mirror, cluster.keys, time.time_ns)
+    jobs = Jobs(cluster.mirror._store, cluster.mirror, time.time_ns)
     await jobs.put(Job("my-job", 0, schedule="@manually", hash_id="My Job"), by="test")
     await jobs.put(Job("other-job", 0, schedule="@manually"), by="test")
     for job in ("My Job", "my-job", "Other Job"):
@@ -316,7 +316,7 @@ async def test_servers_share_a_directory(cluster: Cluster, monkeypatch: pytest.M
     """Even if each server considers the others stopped, and all of them handle the same claim."""
     monkeypatch.setattr(trigger_watcher, "ORPHANED", 0)
     servers = [await cluster.server(f"n{index}") for index in range(4)]
-    jobs = Jobs(servers[-1]._store, cluster.mirror, cluster.keys, time.time_ns)
+    jobs = Jobs(servers[-1]._store, cluster.mirror, time.time_ns)
     names = [f"j{index}" for index in range(30)]
     for name in names:
         await jobs.put(Job(name, 0, schedule="@manually"), by="test")

@@ -138,7 +138,7 @@ async def test_only_committed_acts_are_archived() -> None:
     archived: list[str] = []
     async with server(MemoryData()) as (store, mirror, _):
         passing = ArchivedStore(store, KEYS, lambda id, act: archived.append(f"{act.action} {id in mirror.activity}"))
-        controls = Controls(passing, mirror, KEYS, lambda: NOW)
+        controls = Controls(passing, mirror, lambda: NOW)
         store.fault = lambda *_: Fault.UNAVAILABLE
         with pytest.raises(Unavailable):
             await controls.pause(reason="x", by="anna")

@@ -46,7 +46,7 @@ class World:
         await mirror.loaded.wait()
         self.keepers[name] = AlarmKeeper(
             name,
-            Alarms(store, mirror, KEYS, self.now),
+            Alarms(store, mirror, self.now),
             mirror,
             led={"node"},
             leading=lambda: self.leader == name,

@@ -53,7 +53,7 @@ class Follower:
             if decides:
                 self.write(KEYS.cursor(), Cursor(self.now))
             await self.fires.check()
-        return self.fires.found
+        return self.fires.overdue
 
 
 async def test_finds_a_leader_that_decides_nothing() -> None:

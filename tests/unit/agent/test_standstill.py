@@ -69,7 +69,7 @@ class World:
             name,
             self.folder / name,
             mirror,
-            Alarms(mirror._store, mirror, KEYS, self.now),
+            Alarms(mirror._store, mirror, self.now),
             servers=lambda: self.servers.keys(),
             leading=lambda: self.leader == name,
             send=send,

@@ -50,8 +50,8 @@ async def test_the_log_has_runs_in_flight_waiting_ones_and_those_to_come(
     node: ApiNode, logged: pytest.LogCaptureFixture
 ) -> None:
     for name, schedule in (("hourly", "@every 1h"), ("often", "@every 10s"), ("by-hand", "@manually")):
-        await node.jobs.put(Job(name, 0, schedule=schedule, concurrency_groups=("db",)), by="test")
-    await node.groups.define("db", 2, "", by="test")
+        await node.catalog.jobs.put(Job(name, 0, schedule=schedule, concurrency_groups=("db",)), by="test")
+    await node.catalog.groups.define("db", 2, "", by="test")
     before = NOW - 90 * SECOND
     for number in (1, 2):
         places = {"decided": before, "started": before, "concurrency_group": "db"}
@@ -83,8 +83,8 @@ async def test_a_long_list_is_cut(
 ) -> None:
     monkeypatch.setattr(status, "SHOWN", 2)
     for number in range(5):
-        await node.jobs.put(Job(f"job{number}", 0, schedule="@every 1h"), by="test")
-    await node.controls.pause(reason="", by="test")
+        await node.catalog.jobs.put(Job(f"job{number}", 0, schedule="@every 1h"), by="test")
+    await node.catalog.controls.pause(reason="", by="test")
     await log(node)
     first, *fires, last = lines(logged)
     assert first == "0 in flight, 0 waiting, 5 to come; all scheduling is paused"

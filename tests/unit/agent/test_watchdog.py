@@ -100,7 +100,7 @@ def test_a_leader_that_decides_nothing(world: World) -> None:
 def test_a_follower_names_a_leader_that_decides_nothing(world: World) -> None:
     world.leader, world.metrics.lead = "s2", None
     world.watchdog._committed = time.monotonic() - IDLE - 1
-    world.watchdog._fires.found = {"backup": NOW}
+    world.watchdog._fires.overdue = {"backup": NOW}
     assert world.standstill.startswith(
         "s2 leads, but does not start all jobs. These were due more than two minutes ago:"
     )

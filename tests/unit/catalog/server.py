@@ -34,7 +34,7 @@ async def server(data: MemoryData) -> AsyncGenerator[tuple[CountingStore, Mirror
     watching = asyncio.create_task(mirror.run())
     await mirror.loaded.wait()
     store.listings = 0
-    yield store, mirror, Jobs(store, mirror, KEYS, lambda: NOW)
+    yield store, mirror, Jobs(store, mirror, lambda: NOW)
     watching.cancel()
     await asyncio.gather(watching, return_exceptions=True)
     await store.close()

@@ -15,7 +15,7 @@ from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.writing import ORIGIN
 from dkronpy.model.activity import Action, AuditEntry, ObjectKind
 from tests.support.memory_store import Fault, MemoryData, MemoryStore
-from tests.unit.catalog.server import KEYS, NOW, server
+from tests.unit.catalog.server import NOW, server
 
 
 class Clock:
@@ -38,7 +38,7 @@ def hurried(monkeypatch: pytest.MonkeyPatch) -> None:
 async def recording(clock: type[Clock] = Clock) -> AsyncIterator[tuple[Auditor, Mirror, MemoryStore, list[AuditEntry]]]:
     archived: list[AuditEntry] = []
     async with server(MemoryData()) as (store, mirror, _):
-        acts = Auditor(store, mirror, KEYS, clock.read, lambda _, act: archived.append(act))
+        acts = Auditor(store, mirror, clock.read, lambda _, act: archived.append(act))
         running = asyncio.create_task(acts.run())
         yield acts, mirror, store, archived
         running.cancel()

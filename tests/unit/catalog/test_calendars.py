@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dkronpy.catalog.calendars import MAX_RECORD, _with
+from dkronpy.catalog.controls import MAX_RECORD, _with
 from dkronpy.model.calendar import Calendar, CalendarRevision
 
 

@@ -41,7 +41,7 @@ async def test_a_job_that_another_server_has_just_deleted() -> None:
 async def test_a_pause_that_another_server_has_just_ended() -> None:
     data = MemoryData()
     async with server(data) as (store, mirror, _):
-        controls = Controls(store, mirror, KEYS, lambda: NOW)
+        controls = Controls(store, mirror, lambda: NOW)
         await controls.pause(reason="moving", by="me")
         data.commit([], [Delete(KEYS.pause())])
         await controls.pause(reason="moving", by="me")

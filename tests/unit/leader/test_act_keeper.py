@@ -10,7 +10,7 @@ from dkronpy.leader import upkeep
 from dkronpy.leader.upkeep import AuditKeeper
 from tests.support.memory_history import MemoryActs
 from tests.support.memory_store import MemoryData
-from tests.unit.catalog.server import KEYS, NOW, server
+from tests.unit.catalog.server import NOW, server
 
 DAY = 86_400 * 1_000_000_000
 
@@ -24,7 +24,7 @@ def few(monkeypatch: pytest.MonkeyPatch) -> None:
 async def test_acts_leave_the_store_once_they_are_in_the_history() -> None:
     async with server(MemoryData()) as (store, mirror, _):
         times = iter(range(NOW, 10 * NOW))
-        controls, acts = Controls(store, mirror, KEYS, lambda: next(times)), MemoryActs()
+        controls, acts = Controls(store, mirror, lambda: next(times)), MemoryActs()
         for number in range(60):
             await controls.drain(f"n{number}", by="me")
         every = {id: held.value for id, held in mirror.activity.items()}
@@ -45,7 +45,7 @@ async def test_acts_leave_the_store_once_they_are_in_the_history() -> None:
 async def test_old_acts_leave_the_history() -> None:
     async with server(MemoryData()) as (store, mirror, _):
         now = NOW
-        controls, acts = Controls(store, mirror, KEYS, lambda: now), MemoryActs()
+        controls, acts = Controls(store, mirror, lambda: now), MemoryActs()
         await controls.drain("a", by="me")
         now += DAY
         await controls.drain("b", by="me")
@@ -59,7 +59,7 @@ async def test_old_acts_leave_the_history() -> None:
 async def test_without_another_place_the_store_keeps_the_newest() -> None:
     async with server(MemoryData()) as (store, mirror, _):
         times = iter(range(NOW, 10 * NOW))
-        controls = Controls(store, mirror, KEYS, lambda: next(times))
+        controls = Controls(store, mirror, lambda: next(times))
         for number in range(60):
             await controls.drain(f"n{number}", by="me")
         newest = sorted(mirror.activity)[-50:]

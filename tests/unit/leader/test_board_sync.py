@@ -61,7 +61,7 @@ async def catalog() -> AsyncGenerator[tuple[BusyStore, Mirror, Jobs]]:
     store = BusyStore()
     await store.open()
     mirror = Mirror(store, KEYS)
-    jobs = store.jobs = Jobs(store, mirror, KEYS, time.time_ns)
+    jobs = store.jobs = Jobs(store, mirror, time.time_ns)
     watching = asyncio.create_task(mirror.run())
     try:
         await mirror.loaded.wait()
@@ -127,7 +127,7 @@ async def test_edits_that_the_watch_missed_are_read() -> None:
                 watching = asyncio.create_task(elsewhere.run())
                 await elsewhere.loaded.wait()
                 store.cut()
-                await edit(Jobs(other, elsewhere, KEYS, time.time_ns), "a")
+                await edit(Jobs(other, elsewhere, time.time_ns), "a")
                 store.connect()
                 watching.cancel()
                 with suppress(asyncio.CancelledError):

@@ -78,7 +78,7 @@ async def test_corrects_a_job_that_ran_every_second_for_a_day() -> None:
         assert len(encode(state)) < 5000
         assert max(state.status_group, state.last_success or 0) <= time.time_ns()
         assert mirror.jobs["new"].value.since == mirror.jobs["new"].value.created <= time.time_ns()
-        assert [edit.since for edit in await resources.jobs.edits("new")] == [mirror.jobs["new"].value.since]
+        assert [edit.since for edit in await resources.catalog.jobs.edits("new")] == [mirror.jobs["new"].value.since]
         assert mirror.pause is not None
         assert mirror.pause.value.since <= time.time_ns()
         assert mirror.calendars["c"].value.revisions[0].since <= time.time_ns()

@@ -12,11 +12,11 @@ from typing import Any
 import msgspec
 import pytest
 
+from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import Keys
 from dkronpy.catalog.mirror import Mirror, Versioned
-from dkronpy.catalog.output_feed import OutputFeed
-from dkronpy.catalog.requests import Requests
+from dkronpy.catalog.secrets import Sealing
 from dkronpy.config import Settings
 from dkronpy.election.claims import Deposed, claim
 from dkronpy.leader.clock_correction import ClockCorrection
@@ -118,7 +118,7 @@ class Bench:
         await self.ask()
 
     async def ask(self) -> None:
-        requests = Requests(self.store, self.leader._resources.mirror, self.leader._resources.keys, time.time_ns)
+        requests = self.leader._resources.catalog.requests
         await requests.trigger("job", lambda _, now: TriggerRecord(now, asked=now))
 
 
@@ -132,7 +132,7 @@ async def leading(lost_after: float = 120, send: Send = nobody, **more: Any) -> 
     await store.open()
     await history.open()
     mirror = Mirror(store, keys)
-    jobs = Jobs(store, mirror, keys, time.time_ns)
+    catalog = Catalog(store, mirror, history, time.time_ns, Sealing(lambda: [b"k" * 32]))
     watching = asyncio.create_task(mirror.run())
     await mirror.loaded.wait()
     epoch = await claim(store, keys, "s1", time.time_ns)
@@ -141,9 +141,8 @@ async def leading(lost_after: float = 120, send: Send = nobody, **more: Any) -> 
         store=store,
         keys=keys,
         mirror=mirror,
-        jobs=jobs,
+        catalog=catalog,
         history=history,
-        feed=OutputFeed(),
         metrics=Metrics(),
         failure_log=FailureLog(),
         settings=Settings,
@@ -157,7 +156,7 @@ async def leading(lost_after: float = 120, send: Send = nobody, **more: Any) -> 
         **more,
     )
     leader = await take_over(resources, epoch, ClockCorrection(resources, epoch))
-    bench = Bench(leader, epoch, store, jobs, history)
+    bench = Bench(leader, epoch, store, catalog.jobs, history)
     running = asyncio.create_task(bench.leader.run())
     try:
         yield bench
@@ -286,19 +285,19 @@ async def test_a_leader_whose_watch_missed_edits_steps_down() -> None:
 
 
 async def test_an_order_has_the_secrets_that_its_job_names(caplog: pytest.LogCaptureFixture) -> None:
-    values = {"db": "hunter2", "other": "x"}
-    async with leading(secret=values.__getitem__) as bench:
+    async with leading() as bench:
+        secrets = bench.leader._resources.catalog.secrets
+        await secrets.put("other", "x", None, by="test")
         session = bench.leader.sessions.attach("n1", RecordingSession)
         bench.leader.sessions.receive(session, Inventory("spool", (), takes_secrets=True))
         config = {"command": "date", "env": "A={{secret: db}}"}
         job = Job("job", 0, schedule="@manually", executor="shell", executor_config=config)
         await bench.jobs.put(job, by="test")
-        for values["db"] in ("hunter2", "hunter3"):
+        for value in ("hunter2", "hunter3"):
+            await secrets.put("db", value, None, by="test")
             await bench.ask()
-            order = (await bench.eventually(lambda: [o for o in session.orders() if o.secrets["db"] == values["db"]]))[
-                0
-            ]
-            assert (order.secrets, order.config) == ({"db": values["db"]}, config)
+            orders = await bench.eventually(lambda v=value: [o for o in session.orders() if o.secrets["db"] == v])
+            assert (orders[0].secrets, orders[0].config) == ({"db": value}, config)
         entries = (await bench.store.list("")).entries
         assert entries
         assert not [entry for entry in entries if b"hunter" in entry.value]

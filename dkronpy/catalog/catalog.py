@@ -1,0 +1,89 @@
+"""All that a server writes to the store, in one object."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import time
+from collections.abc import Callable
+from typing import Final
+
+from dkronpy.catalog.accounts import Roles, Tokens, WebSessions
+from dkronpy.catalog.audit import Archive, ArchivedStore, Auditor
+from dkronpy.catalog.channels import Channels
+from dkronpy.catalog.controls import Alarms, Calendars, ConcurrencyGroups, Controls, ExecutorDescriptions, Sources
+from dkronpy.catalog.external_runs import ExternalRuns, Pings
+from dkronpy.catalog.jobs import Jobs
+from dkronpy.catalog.mirror import Mirror
+from dkronpy.catalog.output_feed import OutputFeed
+from dkronpy.catalog.requests import Backfills, Links, Requests
+from dkronpy.catalog.secrets import JobSecrets, Sealing
+from dkronpy.history.contract import History
+from dkronpy.store.contract import Store, StoreError
+from dkronpy.tasks import needed
+
+log = logging.getLogger(__name__)
+
+SEALING: Final = 10.0
+"""Seconds between checks whether the cluster's key has changed."""
+
+
+class Catalog:
+    """A writer for each kind of record. Build it before the mirror loads, because writers follow its changes.
+
+    `now` returns the time (ns) that the servers agree on. `archive` also gets each audit entry."""
+
+    def __init__(
+        self,
+        store: Store,
+        mirror: Mirror,
+        history: History,
+        now: Callable[[], int],
+        sealing: Sealing,
+        archive: Archive | None = None,
+    ) -> None:
+        self.mirror = mirror
+        self.now = now
+        self.feed = OutputFeed()
+        self.auditor = Auditor(store, mirror, now, archive)
+        if archive is not None:
+            store = ArchivedStore(store, mirror.keys, archive)
+        self.jobs = Jobs(store, mirror, now)
+        self.requests = Requests(store, mirror, now)
+        self.backfills = Backfills(store, mirror, now)
+        self.links = Links(store, mirror, now, self.requests)
+        self.controls = Controls(store, mirror, now)
+        self.calendars = Calendars(store, mirror, now)
+        self.groups = ConcurrencyGroups(store, mirror, now)
+        self.channels = Channels(store, mirror, now, sealing)
+        self.secrets = JobSecrets(store, mirror, now, sealing)
+        self.roles = Roles(store, mirror, now)
+        self.tokens = Tokens(store, mirror, now)
+        self.sessions = WebSessions(store, mirror, now)
+        self.external_runs = ExternalRuns(store, mirror, now, history, self.feed)
+        self.pings = Pings(store, mirror, now, self.external_runs)
+        self.alarms = Alarms(store, mirror, now)
+        self.executors = ExecutorDescriptions(store, mirror, now)
+        self.sources = Sources(store, mirror, time.time_ns)  # the clock that dates this server's files
+
+    async def run(self, leading: Callable[[], bool]) -> None:
+        """Do the writes that no request waits for, until cancelled. `leading` says whether this server leads."""
+        async with asyncio.TaskGroup() as group:
+            needed(group, self.auditor.run(), "the audit entries")
+            needed(group, self.sessions.uses.run(), "the uses of sessions")
+            needed(group, self.tokens.uses.run(), "the uses of tokens")
+            needed(group, self._keep_sealed(leading), "the encryption with the newest key")
+
+    async def seal_again(self) -> None:
+        """Encrypt all secrets with the primary key, so that older keys can be removed. Raises StoreError."""
+        await self.channels.seal_again()
+        await self.secrets.seal_again()
+
+    async def _keep_sealed(self, leading: Callable[[], bool]) -> None:
+        while True:
+            await asyncio.sleep(SEALING)
+            if leading():
+                try:
+                    await self.seal_again()
+                except StoreError as error:
+                    log.warning("secrets are still encrypted with an old key: %s", error)

@@ -1,0 +1,109 @@
+"""What the catalog's named records have in common, and its work in the background."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from itertools import count
+
+import pytest
+
+from dkronpy.catalog.catalog import Catalog
+from dkronpy.catalog.keys import encode
+from dkronpy.catalog.secrets import Sealing
+from dkronpy.model.access import Level, Role
+from dkronpy.model.activity import Action, ObjectKind
+from dkronpy.model.calendar import Calendar
+from dkronpy.model.records import ConcurrencyGroup
+from dkronpy.model.units import SECOND
+from dkronpy.store.contract import Put
+from tests.support.memory_history import MemoryHistory
+from tests.support.memory_store import MemoryData
+from tests.unit.catalog.server import KEYS, server
+
+OLD_KEY, NEW_KEY = b"o" * 32, b"n" * 32
+
+
+@pytest.fixture
+def data() -> MemoryData:
+    return MemoryData()
+
+
+@pytest.fixture
+def keyring() -> list[bytes]:
+    return [OLD_KEY]
+
+
+@pytest.fixture
+async def catalog(data: MemoryData, keyring: list[bytes]) -> AsyncIterator[Catalog]:
+    async with server(data) as (store, mirror, _):
+        yield Catalog(store, mirror, MemoryHistory(), count(3600 * SECOND).__next__, Sealing(lambda: keyring))
+
+
+def audited(catalog: Catalog) -> list[str]:
+    entries = (entry.value for _, entry in sorted(catalog.mirror.activity.items()))
+    return [f"{entry.action} {entry.kind} {entry.name} {entry.detail}".strip() for entry in entries]
+
+
+async def until(condition: Callable[[], object]) -> None:
+    async with asyncio.timeout(60):
+        while not condition():  # noqa: ASYNC110 - the conditions have no common event
+            await asyncio.sleep(0)
+
+
+async def test_each_change_of_a_named_record_is_audited_once(catalog: Catalog) -> None:
+    for version in (0, 1, 1):
+        await catalog.roles.put(Role("a", (Level.VIEWER, Level.EDITOR)[version]), by="me")
+        await catalog.calendars.put("a", Calendar(icalendar=str(version)), by="me")
+        await catalog.channels.put("a", {"webhook": {"url": f"https://example.com/{version}"}}, by="me")
+        await catalog.secrets.put("a", str(version), None, by="me")
+    await catalog.groups.define("a", 1, "", by="me")
+    await catalog.tokens.create("a", ["a"], 0, by="me")
+    for _ in range(2):
+        await catalog.tokens.revoke("a", by="me")
+        await catalog.roles.delete("a", by="me")
+        await catalog.calendars.put("a", None, by="me")
+        await catalog.channels.delete("a", by="me")
+        await catalog.secrets.delete("a", by="me", sees=lambda _: True)
+        await catalog.groups.undefine("a", by="me")
+    assert audited(catalog) == [
+        *(f"created {kind} a" for kind in ("role", "calendar", "channel", "secret")),
+        "changed role a level",
+        "changed calendar a icalendar",
+        "changed channel a webhook.url",
+        "changed secret a value",
+        "created group a",
+        "created token a a",
+        *(f"deleted {kind} a" for kind in ("token", "role", "calendar", "channel", "secret", "group")),
+    ]
+
+
+async def test_after_a_conflict_the_entry_tells_what_was_replaced(catalog: Catalog, data: MemoryData) -> None:
+    # The event loop doesn't run in between, so the mirror shows the other server's group only after the first attempt.
+    data.commit([], [Put(KEYS.concurrency_group("a"), encode(ConcurrencyGroup(1)))])
+    assert not await catalog.groups.define("a", 2, "", by="me")
+    assert audited(catalog) == ["changed group a max"]
+
+
+async def test_background_work(catalog: Catalog, keyring: list[bytes], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("dkronpy.catalog.catalog.SEALING", 0)
+    monkeypatch.setattr("dkronpy.catalog.accounts._PAUSE", 0)
+    mirror, leads = catalog.mirror, False
+    await catalog.tokens.create("a", ["viewer"], 0, by="me")
+    await catalog.secrets.put("a", "hunter2", None, by="me")
+    sealed = mirror.secrets["a"]
+    keyring.insert(0, NEW_KEY)
+    catalog.tokens.uses.note("a", "192.0.2.1")
+    running = asyncio.create_task(catalog.run(lambda: leads))
+
+    await until(lambda: mirror.tokens["a"].value.used_from == "192.0.2.1")
+    assert mirror.secrets["a"] == sealed
+    leads = True
+    await until(lambda: mirror.secrets["a"] != sealed)
+    keyring.remove(OLD_KEY)
+    assert catalog.secrets.opened("a") == "hunter2"
+
+    catalog.auditor.note("me", Action.LEFT, ObjectKind.NODE, "n1")
+    running.cancel()
+    await asyncio.wait([running])
+    await until(lambda: "left node n1" in audited(catalog))
