@@ -5,9 +5,9 @@ from __future__ import annotations
 import logging
 import time
 import zlib
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final, TypeAlias
+from typing import Final, TypeAlias, TypeVar
 
 from fastdigest import TDigest
 
@@ -67,6 +67,7 @@ def _read(digest: bytes) -> TDigest:
 # This module writes the text itself: prometheus-client takes 12 µs per line, and 10,000 jobs have 300,000 lines. The
 # lines of a job are reused until its figures change.
 
+_T = TypeVar("_T")
 _ESCAPES: Final = str.maketrans({"\\": r"\\", "\n": r"\n", '"': r"\""})
 
 
@@ -101,6 +102,12 @@ class RunningRow:
     started: int | None
 
 
+_Samples: TypeAlias = float | list[tuple[str, str, object]] | None
+"""A metric's only value for a job, or its samples as (end of the name, further labels, value); None if it has none."""
+_Points: TypeAlias = Sequence[tuple[float, float]]
+"""Quantiles with their values."""
+
+
 @dataclass(frozen=True, slots=True)
 class _Family:
     """A metric. `dsari` is its name in dsari's exporter, or empty."""
@@ -111,41 +118,73 @@ class _Family:
     help: str
 
 
-_OF_JOBS: Final = (
-    _Family("dkron_runs_total", "dsari_run_count", "counter", "Executions that ended."),
-    _Family("dkron_runs_success_total", "dsari_run_success_count", "counter", "Executions that succeeded."),
-    _Family("dkron_runs_failure_total", "dsari_run_failure_count", "counter", "Executions that ended otherwise."),
+def _summary(points: _Points, total: int, count: int) -> _Samples:
+    """Return the samples of a summary. `total` is in ns."""
+    quantiles = [("", f',quantile="{quantile!r}"', f"{value:.9g}") for quantile, value in points]
+    return [*quantiles, ("_sum", "", total / 1e9), ("_count", "", count)]
+
+
+def _outcomes(row: JobRow) -> _Samples:
+    figures = row.figures
+    return [
+        ("", ',outcome="success"', row.success),
+        ("", ',outcome="failed"', row.failed - figures.timed_out - figures.killed - figures.lost),
+        ("", ',outcome="timed_out"', figures.timed_out),
+        ("", ',outcome="killed"', figures.killed),
+        ("", ',outcome="lost"', figures.lost),
+    ]
+
+
+_OF_JOBS: Final[Mapping[_Family, Callable[[JobRow, _Points, _Points], _Samples]]] = {
+    _Family("dkron_runs_total", "dsari_run_count", "counter", "Executions that ended."):
+        lambda row, *_: row.success + row.failed,
+    _Family("dkron_runs_success_total", "dsari_run_success_count", "counter", "Executions that succeeded."):
+        lambda row, *_: row.success,
+    _Family("dkron_runs_failure_total", "dsari_run_failure_count", "counter", "Executions that ended otherwise."):
+        lambda row, *_: row.failed,
     _Family(
         "dkron_run_duration_seconds", "dsari_run_duration_seconds", "summary", "From start to end of an execution."
-    ),
+    ):
+        lambda row, durations, _: _summary(durations, row.figures.run_time, row.figures.observed),
     _Family(
-        "dkron_run_latency_seconds",
-        "dsari_run_latency_seconds",
-        "summary",
+        "dkron_run_latency_seconds", "dsari_run_latency_seconds", "summary",
         "From the time an execution was due to its start.",
-    ),
-    _Family("dkron_last_run_exit_code", "dsari_last_run_exit_code", "gauge", "Exit code of the last execution to end."),
-    _Family("dkron_last_run_schedule_time", "dsari_last_run_schedule_time", "gauge", "When that execution was due."),
-    _Family("dkron_last_run_start_time", "dsari_last_run_start_time", "gauge", "When it started."),
-    _Family("dkron_last_run_stop_time", "dsari_last_run_stop_time", "gauge", "When it ended."),
-    _Family("dkron_job_executions_total", "", "counter", "Executions that ended, by outcome."),
-    _Family("dkron_runs_missed_total", "", "counter", "Missed runs: due, but not started."),
-    _Family("dkron_job_executions_succeeded_total", "", "counter", "Executions that succeeded, by Dkron's name."),
-    _Family("dkron_job_executions_failed_total", "", "counter", "Executions that ended otherwise, by Dkron's name."),
-    _Family("dkron_run_cpu_seconds_total", "", "counter", "Processor time of executions."),
-    _Family("dkron_last_run_max_memory_bytes", "", "gauge", "Peak memory of the last execution to end."),
-)
-_IN_FLIGHT: Final = (
+    ):
+        lambda row, _, latencies: _summary(latencies, row.figures.latency, row.figures.observed),
+    _Family("dkron_last_run_exit_code", "dsari_last_run_exit_code", "gauge", "Exit code of the last execution to end."):
+        lambda row, *_: None if row.last is None else row.last.exit_code,
+    _Family("dkron_last_run_schedule_time", "dsari_last_run_schedule_time", "gauge", "When that execution was due."):
+        lambda row, *_: None if row.last is None else row.last.fire / 1e9,
+    _Family("dkron_last_run_start_time", "dsari_last_run_start_time", "gauge", "When it started."):
+        lambda row, *_: None if row.last is None or row.last.started is None else row.last.started / 1e9,
+    _Family("dkron_last_run_stop_time", "dsari_last_run_stop_time", "gauge", "When it ended."):
+        lambda row, *_: None if row.last is None else row.last.finished / 1e9,
+    _Family("dkron_job_executions_total", "", "counter", "Executions that ended, by outcome."):
+        lambda row, *_: _outcomes(row),
+    _Family("dkron_runs_missed_total", "", "counter", "Missed runs: due, but not started."):
+        lambda row, *_: row.missed,
+    _Family("dkron_job_executions_succeeded_total", "", "counter", "Executions that succeeded, by Dkron's name."):
+        lambda row, *_: row.success,
+    _Family("dkron_job_executions_failed_total", "", "counter", "Executions that ended otherwise, by Dkron's name."):
+        lambda row, *_: row.failed,
+    _Family("dkron_run_cpu_seconds_total", "", "counter", "Processor time of executions."):
+        lambda row, *_: row.figures.cpu / 1e9,
+    _Family("dkron_last_run_max_memory_bytes", "", "gauge", "Peak memory of the last execution to end."):
+        lambda row, *_: None if row.last is None or row.last.usage is None else row.last.usage.max_memory,
+}  # fmt: skip
+"""Each metric of jobs, and how its samples follow from a job's row, its durations and its latencies."""
+_IN_FLIGHT: Final[Mapping[_Family, Callable[[RunningRow], int | None]]] = {
     _Family(
-        "dkron_running_run_schedule_time",
-        "dsari_running_run_schedule_time",
-        "gauge",
+        "dkron_running_run_schedule_time", "dsari_running_run_schedule_time", "gauge",
         "When an execution in flight was due.",
-    ),
+    ):
+        lambda run: run.fire,
     _Family(
         "dkron_running_run_start_time", "dsari_running_run_start_time", "gauge", "When an execution in flight started."
-    ),
-)
+    ):
+        lambda run: run.started or None,
+}  # fmt: skip
+"""Each metric of executions in flight, and its time (ns) for one of them."""
 
 
 def stored_quantiles(of: JobFigures, quantiles: Sequence[float]) -> Values:
@@ -164,7 +203,8 @@ class JobText:
     def __init__(self, quantiles: Sequence[float] = QUANTILES, *, dsari: bool = False) -> None:
         self.quantiles = tuple(quantiles)
         self.dsari = dsari
-        self._vocabularies = (False, True) if dsari else (False,)
+        self._vocabularies = {theirs: _named(_OF_JOBS, theirs) for theirs in ((False, True) if dsari else (False,))}
+        """The metrics of jobs in the order of the text, by whether they have dsari's names."""
         self._cache: dict[str, tuple[JobRow, str, tuple[str, ...]]] = {}
         """By job: the row, the job's name in dsari, and the lines."""
 
@@ -173,23 +213,22 @@ class JobText:
         renamed = _dsari_names(rows) if self.dsari else {}
         written: dict[str, tuple[JobRow, str, tuple[str, ...]]] = {}
         for row in rows:
-            theirs, held = renamed.get(row.job, row.job), self._cache.get(row.job)
-            if held is None or held[0] is not row or held[1] != theirs:
-                held = (row, theirs, self._lines(row, theirs))
-            written[row.job] = held
+            theirs, cached = renamed.get(row.job, row.job), self._cache.get(row.job)
+            if cached is None or cached[0] is not row or cached[1] != theirs:
+                cached = (row, theirs, self._lines(row, theirs))
+            written[row.job] = cached
         self._cache = written
         columns = zip(*(texts for _, _, texts in written.values()), strict=True)
-        for dsari in self._vocabularies:
+        for dsari, metrics in self._vocabularies.items():
+            for name, family, _ in metrics:
+                yield head(name, family.kind, family.help)
+                yield from next(columns, ())
             names = renamed if dsari else {}
-            for family in _OF_JOBS:
-                if name := _name(family, dsari):
-                    yield head(name, family.kind, family.help)
-                    yield from next(columns, ())
-            due, start = (_name(family, dsari) for family in _IN_FLIGHT)
-            yield head(due, _IN_FLIGHT[0].kind, _IN_FLIGHT[0].help)
-            yield from (f"{due}{{{_run(run, names)}}} {run.fire / 1e9!r}\n" for run in running)
-            yield head(start, _IN_FLIGHT[1].kind, _IN_FLIGHT[1].help)
-            yield from (f"{start}{{{_run(run, names)}}} {run.started / 1e9!r}\n" for run in running if run.started)
+            for name, family, time_of in _named(_IN_FLIGHT, dsari):
+                yield head(name, family.kind, family.help)
+                for run in running:
+                    if (at := time_of(run)) is not None:
+                        yield f"{name}{{{_run(run, names)}}} {at / 1e9!r}\n"
 
     def about(self, took: float) -> str:
         """Return the metrics about the exporter itself. `took` is how many seconds it took to collect the figures."""
@@ -206,57 +245,21 @@ class JobText:
         return "".join(parts)
 
     def _lines(self, row: JobRow, dsari_name: str) -> tuple[str, ...]:
-        """Return the row's lines for each metric, in the order of `parts`."""
-        figures, last = row.figures, row.last
-        durations, latencies = row.values or _recent_quantiles(figures, self.quantiles)
-        outcomes = {
-            "success": row.success,
-            "failed": row.failed - figures.timed_out - figures.killed - figures.lost,
-            "timed_out": figures.timed_out,
-            "killed": figures.killed,
-            "lost": figures.lost,
-        }
-        found: list[str] = []
-        for dsari in self._vocabularies:
-            label = _job(dsari_name if dsari else row.job)
-            names = [_name(of, dsari) for of in _OF_JOBS]
-            runs, success, failure, duration, latency, code, due, start, end, *others = names
-            found += (
-                f"{runs}{{{label}}} {row.success + row.failed}\n",
-                f"{success}{{{label}}} {row.success}\n",
-                f"{failure}{{{label}}} {row.failed}\n",
-                self._summary(duration, label, durations, figures.run_time, figures.observed),
-                self._summary(latency, label, latencies, figures.latency, figures.observed),
-                "" if last is None or last.exit_code is None else f"{code}{{{label}}} {last.exit_code}\n",
-                "" if last is None else f"{due}{{{label}}} {last.fire / 1e9!r}\n",
-                "" if last is None or last.started is None else f"{start}{{{label}}} {last.started / 1e9!r}\n",
-                "" if last is None else f"{end}{{{label}}} {last.finished / 1e9!r}\n",
-            )
-            if dsari:
-                continue  # it has no names for the rest
-            by_outcome, missed, succeeded, failed, cpu, memory = others
-            peak = last.usage.max_memory if last is not None and last.usage is not None else None
-            found += (
-                "".join(
-                    [f'{by_outcome}{{{label},outcome="{outcome}"}} {count}\n' for outcome, count in outcomes.items()]
-                ),
-                "" if row.missed is None else f"{missed}{{{label}}} {row.missed}\n",
-                f"{succeeded}{{{label}}} {row.success}\n",
-                f"{failed}{{{label}}} {row.failed}\n",
-                f"{cpu}{{{label}}} {figures.cpu / 1e9!r}\n",
-                "" if peak is None else f"{memory}{{{label}}} {peak}\n",
-            )
-        return tuple(found)
-
-    def _summary(self, name: str, label: str, values: tuple[float, ...], total: int, count: int) -> str:
-        """Return the lines of a summary. `total` is in ns."""
-        quantiles = "".join(
-            [
-                f'{name}{{{label},quantile="{quantile!r}"}} {value:.9g}\n'
-                for quantile, value in zip(self.quantiles, values, strict=False)
-            ]
+        """Return the row's lines for each metric in `_vocabularies`."""
+        durations, latencies = (
+            [*zip(self.quantiles, values, strict=False)]
+            for values in row.values or _recent_quantiles(row.figures, self.quantiles)
         )
-        return f"{quantiles}{name}_sum{{{label}}} {total / 1e9!r}\n{name}_count{{{label}}} {count}\n"
+        lines: list[str] = []
+        for dsari, metrics in self._vocabularies.items():
+            label = _job(dsari_name if dsari else row.job)
+            for name, _, samples_of in metrics:
+                samples = samples_of(row, durations, latencies)
+                if isinstance(samples, list):
+                    lines.append("".join([f"{name}{end}{{{label}{more}}} {value}\n" for end, more, value in samples]))
+                else:
+                    lines.append("" if samples is None else f"{name}{{{label}}} {samples}\n")
+        return tuple(lines)
 
 
 def _recent_quantiles(figures: Figures, quantiles: Sequence[float]) -> Values:
@@ -274,9 +277,9 @@ def head(name: str, kind: str, help: str) -> str:
     return f"# HELP {name} {help}\n# TYPE {name} {kind}\n"
 
 
-def _name(family: _Family, dsari: bool) -> str:
-    """Return the metric's name for dkronpy or dsari; "" if dsari has none."""
-    return family.dsari if dsari else family.ours
+def _named(metrics: Mapping[_Family, _T], dsari: bool) -> list[tuple[str, _Family, _T]]:
+    """Return the metrics with their names in dkronpy or in dsari, without those that dsari lacks."""
+    return [(name, family, of) for family, of in metrics.items() if (name := family.dsari if dsari else family.ours)]
 
 
 def _dsari_names(rows: Collection[JobRow]) -> dict[str, str]:
