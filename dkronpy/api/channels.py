@@ -180,8 +180,10 @@ def _rules_for(visibility: Visibility, rules: Sequence[Rule]) -> tuple[Rule, ...
 
 
 def _test_message(channel: str, now: int, by: str) -> Notification:
-    text = f"This is a test. Channel {channel} works. {by} asked for this message."
-    return Notification(channel, now, (Subject("test", Outage(Problem.TEST, since=now, due=now, detail=text)),))
+    title = "This is a test."
+    text = f"{title} Channel {channel} works. {by} asked for this message."
+    outage = Outage(Problem.TEST, since=now, due=now, detail=text, title=title)
+    return Notification(channel, now, (Subject("test", outage),))
 
 
 def _check_body(channel: Channel) -> None:

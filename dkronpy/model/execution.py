@@ -141,6 +141,28 @@ _LEFT_OUT = frozenset(
 )
 
 
+class Obstacle(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """What is in the way of a run that waits or did not take place. It is one of these things; runs are named by their
+    groups."""
+
+    in_flight: int = 0
+    """An earlier run that has not ended."""
+    ahead: int = 0
+    """A run that is ahead in the queue."""
+    newer: int = 0
+    """The run that replaced it."""
+    full_groups: tuple[str, ...] = ()
+    """The job's concurrency groups, of which none has a free place."""
+    calendar: str = ""
+    """The calendar that excludes the fire."""
+    blackout: bool = False
+    """Whether a blackout of the job excludes the fire."""
+    executor: str = ""
+    """The job's executor, which no node can run."""
+    tagged: bool = False
+    """With `executor`: whether only nodes with the job's tags count."""
+
+
 class Origin(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Who triggered a run, when (`asked`, ns), and the details they gave. `type` is free text; "" means the kind of
     trigger. `data` is a JSON object with further details, or ""."""
@@ -218,6 +240,8 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """For a run elsewhere: the id that its host gave it. `node` names the host, which need not be a member."""
     makes_up_for: int = 0
     """The group of the missed fire that this run, which was reported late, replaces in the history; 0: none."""
+    obstacle: Obstacle | None = None
+    """The details of its `reason`, which `error` has in words. Releases up to 0.2.0 only write the words."""
 
     @property
     def key(self) -> tuple[str, int, int, str]:
@@ -233,7 +257,15 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     def outline(self) -> Execution:
         """The execution without the details of its result, for a store that has no room for them."""
         return msgspec.structs.replace(
-            self, error="", ended_by="", spool="", output_sha256="", return_data="", usage=None, replaced=()
+            self,
+            error="",
+            ended_by="",
+            spool="",
+            output_sha256="",
+            return_data="",
+            usage=None,
+            replaced=(),
+            obstacle=None,
         )
 
     @property

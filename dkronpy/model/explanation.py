@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
-from dkronpy.model.execution import Execution, Reason, State
+from dkronpy.model.execution import Execution, Obstacle, Reason, State
 
 VERBS: Final = {
     State.FAILED: "failed",
@@ -18,14 +19,13 @@ EARLIER: Final = "an earlier run"
 NEWER: Final = "a newer run"
 """Stands in the words for the run that replaced a waiting one."""
 NO_NODE: Final = "no live node"
-"""Begins the details in a record if no node has the job's executor."""
-_REASONS: Final = {
-    Reason.OVERLAP: f"{EARLIER} was still running, and the job does not allow overlap",
+_REASONS: Final[dict[str, str]] = {
+    Reason.OVERLAP: "{earlier} was still running, and the job does not allow overlap",
     Reason.PAUSED: "all scheduling was paused",
     Reason.EXCLUDED: "a calendar or a blackout excludes that time",
     Reason.NO_TARGET: f"{NO_NODE} had the job's tags",
     Reason.OUTSIDE_WINDOW: "no server could start it in time, and then it was too late for the job's catch-up window",
-    Reason.SUPERSEDED: f"{NEWER} replaced it, and the job only runs the newest",
+    Reason.SUPERSEDED: "{newer} replaced it, and the job only runs the newest",
     Reason.NOT_WANTED: "it could not start on time, and the job's catch-up policy allows no late runs",
     Reason.TOO_MANY_TARGETS: "more nodes had the job's tags than a run can use: limit them with a count, as in web:10",
     Reason.QUEUE_FULL: "as many runs as the job's queue_limit allows were already waiting",
@@ -35,16 +35,19 @@ _REASONS: Final = {
     Reason.NO_REPORT: "no host reported a run in time",
     Reason.DISABLED: "its parents would have started it, but it was disabled, or outside starts_at and expires_at",
 }
-_WAITING: Final = {
-    Reason.OVERLAP: f"{EARLIER} is still running",
+_WAITING: Final[dict[str, str]] = {
+    **_REASONS,
+    Reason.OVERLAP: "{earlier} is still running",
     Reason.NO_TARGET: f"{NO_NODE} has the job's tags",
     Reason.NO_REPORT: "no host has reported a run yet",
 }
 """The words for runs that wait."""
 _DETAILED: Final = frozenset({Reason.NO_TARGET, Reason.NOT_WANTED})
 """Reasons whose records name the nodes that were away."""
+_SELF_EXPLAINING: Final = frozenset({Reason.EXCLUDED, Reason.NO_TARGET})
+"""Reasons for which the `error` of a skipped fire says everything, also in a record without an obstacle."""
 _IF_URGENT: Final = "If its work can't wait, run the job now."
-_ADVICE: Final = {
+_ADVICE: Final[dict[str, str]] = {
     Reason.OVERLAP: "Check whether the earlier run hangs.",
     Reason.PAUSED: "Resume scheduling when you are ready.",
     Reason.NO_TARGET: "Start a node that can run it, or change the job's tags.",
@@ -55,20 +58,47 @@ _ADVICE: Final = {
 }
 
 
-def why(execution: Execution) -> str:
-    """Return the reason in words, with its details if there are any. A reason that only another version knows is
-    returned unchanged."""
-    if execution.reason == Reason.EXCLUDED and execution.error:
-        return execution.error.replace("excludes it", "excludes that time")
-    if execution.reason == Reason.NO_TARGET and execution.error.startswith(NO_NODE):
-        return execution.error
-    if execution.reason == Reason.GROUP_FULL and (groups := execution.error.partition(" place in ")[2]):
-        return f"all places in {groups} are taken"
-    reasons = {**_REASONS, **_WAITING} if execution.waits else _REASONS
-    words = next((words for reason, words in reasons.items() if reason == execution.reason), execution.reason)
-    return f"{words} ({execution.error})" if execution.error and execution.reason in _DETAILED else words
+def as_error(obstacle: Obstacle) -> str:
+    """Return the `error` of a record with this obstacle."""
+    if obstacle.in_flight:
+        return f"run {obstacle.in_flight} is in flight"
+    if obstacle.ahead:
+        return f"run {obstacle.ahead} is ahead of it in the queue"
+    if obstacle.newer:
+        return f"run {obstacle.newer} replaced it"
+    if obstacle.full_groups:
+        return f"no free place in {', '.join(obstacle.full_groups)}"
+    if obstacle.executor:
+        return f"{NO_NODE} {'with its tags ' if obstacle.tagged else ''}can run {obstacle.executor}"
+    return f"{excluder(obstacle.calendar)} excludes it"
+
+
+def excluder(calendar: str) -> str:
+    """Return what excludes a fire: this calendar, or without one a blackout."""
+    return f"calendar {calendar}" if calendar else "a blackout of the job"
+
+
+def why(execution: Execution, name_run: Callable[[int], str] | None = None) -> str:
+    """Return the reason in words, with its details if there are any. `name_run` says how to call another run of the
+    job, by its group. A reason that only another version knows is returned unchanged."""
+    obstacle, reason, error = execution.obstacle or Obstacle(), execution.reason, execution.error
+    if obstacle.calendar or obstacle.blackout:
+        return f"{excluder(obstacle.calendar)} excludes that time"
+    if obstacle.full_groups and reason == Reason.GROUP_FULL:
+        return f"all places in {', '.join(obstacle.full_groups)} are taken"
+    if obstacle.ahead and name_run:
+        return f"{name_run(obstacle.ahead)} {'comes first' if execution.waits else 'was already waiting'}"
+    if error and (obstacle.executor or (execution.state is State.SKIPPED and reason in _SELF_EXPLAINING)):
+        return error
+    if (template := (_WAITING if execution.waits else _REASONS).get(reason)) is None:
+        return reason
+    words = template.format(
+        earlier=name_run(obstacle.in_flight) if name_run and obstacle.in_flight else EARLIER,
+        newer=name_run(obstacle.newer) if name_run and obstacle.newer else NEWER,
+    )
+    return f"{words} ({error})" if error and reason in _DETAILED else words
 
 
 def advice(reason: str) -> str:
     """Return what to do about a run that did not take place."""
-    return next((words for known, words in _ADVICE.items() if known == reason), _IF_URGENT)
+    return _ADVICE.get(reason, _IF_URGENT)

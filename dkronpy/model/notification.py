@@ -92,6 +92,8 @@ class Outage(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """0: nobody needs to know that it ended."""
     noticed: int = 0
     """When the newest failure was noticed."""
+    title: str = ""
+    """For a fault of the cluster or a test: the beginning of `detail`, which says what it is about."""
 
     @property
     def of_job(self) -> bool:
@@ -146,3 +148,10 @@ class Alarm(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     node: str = ""
     """The node that is away, if that is the fault."""
     ended: int = 0
+    title: str = ""
+    """The beginning of `text`, which says what is wrong and names no job."""
+
+
+def title_of(title: str, text: str) -> str:
+    """Return the title of an alarm or of its outage. Releases up to 0.2.0 record none: theirs is the first sentence."""
+    return title or text.partition(". ")[0].rstrip(".") + "."

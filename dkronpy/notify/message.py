@@ -166,12 +166,17 @@ OUTPUT: Final = "Last lines of the output:"
 
 def as_text(message: Message) -> str:
     """Return the message as plain text, which begins with the subject."""
-    parts = [one_line(message.subject)]
+    return "\n\n".join(filter(None, (one_line(message.subject), body_text(message)))) + "\n"
+
+
+def body_text(message: Message) -> str:
+    """Return what follows the subject, as plain text."""
+    parts: list[str] = []
     for section in message.sections:
         title, text = one_line(section.title), "\n\n".join(filter(None, _blocks(section)))
         parts.append(f"{title}\n{'-' * len(title)}\n{text}" if title else text)
     parts.append("\n".join(map(one_line, message.notes)))
-    return "\n\n".join(filter(None, parts)) + "\n"
+    return "\n\n".join(filter(None, parts))
 
 
 def _blocks(section: Section) -> Iterator[str]:

@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Final
 
 from dkronpy.notify.http import NotSent, quoted
-from dkronpy.notify.message import Message, Tone, as_text
+from dkronpy.notify.message import Message, Tone, body_text
 from dkronpy.notify.webhook import harmless
 
 _LOG: Final = logging.getLogger("apprise")
@@ -60,7 +60,7 @@ def _send(url: str, message: Message) -> None:
     good = message.tone is Tone.GOOD
     found = services.notify(
         title=harmless(message.title),
-        body=harmless(as_text(message).partition("\n")[2].strip()),
+        body=harmless(body_text(message).strip()),
         body_format=apprise.NotifyFormat.TEXT,
         notify_type=apprise.NotifyType.SUCCESS if good else apprise.NotifyType.FAILURE,
     )

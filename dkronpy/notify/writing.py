@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
-from dkronpy.model.notification import Problem
+from dkronpy.model.notification import Problem, title_of
 from dkronpy.model.units import SECOND
 from dkronpy.notify.facts import Facts, JobFacts
 from dkronpy.notify.message import Link, Message, Section, Tone, clock, span
@@ -107,9 +107,10 @@ def _recovered(facts: Facts, job: JobFacts) -> str:
 
 
 def short(fault: JobFacts) -> str:
-    """Return the first sentence about a fault of the cluster."""
-    text = fault.subject.outage.detail.partition(". ")[0].rstrip(".") or fault.subject.name
-    return f"Resolved: {text}" if fault.subject.outage.ended else text
+    """Return the title of a fault of the cluster."""
+    outage = fault.subject.outage
+    title = title_of(outage.title, outage.detail).rstrip(".") or fault.subject.name
+    return f"Resolved: {title}" if outage.ended else title
 
 
 def _count(number: int) -> str:
@@ -142,7 +143,7 @@ def write(facts: Facts) -> Message:
 
 
 def _fault(facts: Facts, fault: JobFacts) -> Section:
-    """Write about a fault of the cluster. Its text already says what to do, and its first sentence is the subject."""
+    """Write about a fault of the cluster. Its text already says what to do, and its title is the subject."""
     outage, show = fault.subject.outage, clock(None, facts.now)
     rows: list[tuple[str, str]] = []
     if outage.ended:
@@ -153,7 +154,8 @@ def _fault(facts: Facts, fault: JobFacts) -> Section:
     elif facts.now - outage.since > SECOND:
         rows = [("Since", f"{show(outage.since)}, {span(facts.now - outage.since)} ago")]
     links = (Link("Dashboard", job_url(facts, None)),) if facts.public_url else ()
-    text = "You don't have to do anything." if outage.ended else outage.detail.partition(". ")[2]
+    rest = outage.detail[len(title_of(outage.title, outage.detail)) :].lstrip()
+    text = "You don't have to do anything." if outage.ended else rest
     return Section(text=text, facts=tuple(rows), links=links)
 
 

@@ -188,9 +188,9 @@ def takes_long(span: Span, decision: Decision) -> bool:
 
 
 def _judge(span: Span, fire: int, now: int, pause: Pause | None, exclusions: Exclusions) -> Decision:
-    reason, detail = exclusions.verdict(span.job, span.schedule, fire, now, pause)
+    reason, obstacle = exclusions.verdict(span.job, span.schedule, fire, now, pause)
     env = env_at(span.schedule, fire) if reason is None else {}
-    return Decision(span.job, fire, reason=reason, detail=detail, env=env)
+    return Decision(span.job, fire, reason=reason, obstacle=obstacle, env=env)
 
 
 def _share_record(span: Span, due: Decision, end: int) -> Decision:

@@ -14,7 +14,8 @@ from itertools import accumulate
 from typing import Final
 
 from dkronpy.model.calendar import Blackout, Calendar, CalendarRecord
-from dkronpy.model.execution import Reason
+from dkronpy.model.execution import Obstacle, Reason
+from dkronpy.model.explanation import excluder
 from dkronpy.model.job import Job, JobState
 from dkronpy.model.records import Pause
 from dkronpy.planning.fires import lateness, next_fire
@@ -69,10 +70,16 @@ MAX_STEPS: Final = 1000
 
 @dataclass(frozen=True, slots=True)
 class Excluded:
-    """What excludes a fire, and a time (ns) up to which it excludes every other fire, too."""
+    """The calendar that excludes a fire ("": a blackout of the job), and a time (ns) up to which it excludes every
+    other fire, too."""
 
-    by: str
+    calendar: str
     until: int
+
+    @property
+    def by(self) -> str:
+        """What excludes the fire, in words."""
+        return excluder(self.calendar)
 
 
 @dataclass(frozen=True)
@@ -96,11 +103,11 @@ class Exclusions:
         """Return what excludes a fire of the job at this time (ns), if anything."""
         if not (job.calendars or job.blackouts or self._everywhere):
             return None
-        for by, spans, end in self._sets(job, fire):
+        for calendar, spans, end in self._sets(job, fire):
             for span in spans:
                 until = span.until(fire)
                 if until is not None:
-                    return Excluded(by, until if end is None else min(until, end))
+                    return Excluded(calendar, until if end is None else min(until, end))
         return None
 
     def change(self, job: Job, after: int) -> int | None:
@@ -140,18 +147,19 @@ class Exclusions:
 
     def verdict(
         self, job: Job, schedule: Schedule, fire: int, now: int, pause: Pause | None
-    ) -> tuple[Reason | None, str]:
-        """Return why a fire can't run at `now`, with details, or (None, "") if it can."""
+    ) -> tuple[Reason | None, Obstacle | None]:
+        """Return why a fire can't run at `now`, and what excludes it; (None, None) if it can."""
         if pause is not None and pause.covers(fire):
-            return Reason.PAUSED, ""
+            return Reason.PAUSED, None
         if (excluded := self.at(job, fire)) is not None:
-            return Reason.EXCLUDED, f"{excluded.by} excludes it"
-        return lateness(job, schedule, fire, now, lambda: self.next_fire(job, schedule, fire)), ""
+            return Reason.EXCLUDED, Obstacle(calendar=excluded.calendar, blackout=not excluded.calendar)
+        return lateness(job, schedule, fire, now, lambda: self.next_fire(job, schedule, fire)), None
 
     def _sets(self, job: Job, time: int) -> Iterable[tuple[str, tuple[Spans, ...], int | None]]:
-        """Iterate over everything that may exclude fires of the job, as (what, its times, until when it applies)."""
+        """Iterate over everything that may exclude fires of the job, as (calendar, its times, until when it
+        applies). The job's blackouts are a calendar without a name."""
         if job.blackouts:
-            yield "a blackout of the job", _readable(Calendar(blackouts=job.blackouts), job.timezone), None
+            yield "", _readable(Calendar(blackouts=job.blackouts), job.timezone), None
         for name in (*job.calendars, *(name for name in self._everywhere if name not in job.calendars)):
             record = self.records.get(name)
             if record is None:
@@ -164,11 +172,11 @@ class Exclusions:
                     where = "" if calendar is None or calendar.timezone else job.timezone
                     spans = _readable(calendar, where) if calendar is not None and held else ()
                     # A revision still applies at the time of the next one.
-                    yield f"calendar {name}", spans, None if end is None else end + 1
+                    yield name, spans, None if end is None else end + 1
                     break
                 end = revision.since
             else:
-                yield f"calendar {name}", (), None if end is None else end + 1
+                yield name, (), None if end is None else end + 1
 
 
 def calendar_spans(calendar: Calendar, timezone: str) -> tuple[Spans, ...]:

@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.model.execution import Execution, Origin, Reason, State, Trigger
+from dkronpy.model.execution import Execution, Obstacle, Origin, Reason, State, Trigger
 from dkronpy.model.external_runs import HostReport
 from dkronpy.model.job import Job
 from dkronpy.model.order import Ended, Key
@@ -18,6 +18,7 @@ from dkronpy.planning.board import KEPT, Board
 from dkronpy.planning.clock_correction import TOLERANCE
 from dkronpy.planning.dependents import leave_store
 from dkronpy.planning.fires import next_fire
+from dkronpy.planning.missing_nodes import Blocker
 from dkronpy.planning.run import Run
 from dkronpy.planning.step import Step
 from dkronpy.schedule import Schedule
@@ -32,16 +33,18 @@ LONGEST: Final = 24 * 3600 * SECOND
 _LATE: Final = frozenset({Reason.OUTSIDE_WINDOW, Reason.NOT_WANTED, Reason.SUPERSEDED})
 
 
-def decide_fire(run: Execution, job: Job, reason: Reason | None, detail: str, now: int) -> Execution:
+def decide_fire(run: Execution, job: Job, reason: Reason | None, obstacle: Obstacle | None, now: int) -> Execution:
     """Return the placeholder of a fire that waits for a report, or the record of one that doesn't. `reason` says why a
     node could not run the fire now. Only pauses and exclusions matter here."""
     if run.trigger is not Trigger.SCHEDULE:
-        reason, detail = Reason.CANCELLED, "the job runs elsewhere, so it can't be started here"
+        why = Blocker(Reason.CANCELLED, "the job runs elsewhere, so it can't be started here")
     elif reason is None or (reason in _LATE and run.count == 1 and now - run.fire <= STILL_REPORTED):
         return msgspec.structs.replace(run, state=State.QUEUED, reason=Reason.NO_REPORT, not_before=now + job.grace)
     elif reason in _LATE:
         return no_report(run, now)
-    return msgspec.structs.replace(run, state=State.SKIPPED, reason=reason, error=detail, finished=now, env={})
+    else:
+        why = Blocker(reason, obstacle)
+    return why.record(run, State.SKIPPED, finished=now)
 
 
 def no_report(run: Execution, now: int) -> Execution:

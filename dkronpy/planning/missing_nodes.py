@@ -12,8 +12,8 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.model.execution import Execution, Reason, State, Trigger, parse_execution_id
-from dkronpy.model.explanation import NO_NODE
+from dkronpy.model.execution import Execution, Obstacle, Reason, State, Trigger, parse_execution_id
+from dkronpy.model.explanation import as_error
 from dkronpy.model.job import CatchupPolicy, Job, JobState, last_of
 from dkronpy.planning.board import Board
 from dkronpy.planning.fires import ON_TIME
@@ -30,11 +30,27 @@ _NAMED: Final = 5
 
 @dataclass(frozen=True, slots=True)
 class Blocker:
-    """The reason why a run can't start now. `away` names matching nodes that are away but may come back."""
+    """The reason why a run can't start now. `detail` is a text only if nothing but people read it. `away` names
+    matching nodes that are away but may come back."""
 
     reason: Reason
-    detail: str = ""
+    detail: Obstacle | str | None = None
     away: Sequence[str] = ()
+
+    def record(self, run: Execution, state: State, *, not_before: int = 0, finished: int | None = None) -> Execution:
+        """Return the record of a run that this keeps from starting."""
+        obstacle, error = None, self.detail or ""
+        if isinstance(error, Obstacle):
+            obstacle, error = error, as_error(error)
+        return msgspec.structs.replace(
+            run,
+            state=state,
+            reason=self.reason,
+            error=error,
+            obstacle=obstacle,
+            not_before=not_before,
+            finished=finished,
+        )
 
 
 def find_nodes(board: Board, job: Job, run: Execution | None = None) -> tuple[list[str], Blocker | None]:
@@ -47,7 +63,7 @@ def find_nodes(board: Board, job: Job, run: Execution | None = None) -> tuple[li
     nodes = fit.pick(board.rng)
     if not nodes:
         away = fit.away or last_node(board.state(job.name), board.candidates)
-        return [], Blocker(Reason.NO_TARGET, unable(job), away)
+        return [], Blocker(Reason.NO_TARGET, _lacking(job), away)
     if len(nodes) > _FEW:
         most = MAX_EXECUTIONS
         if run is not None:
@@ -63,9 +79,12 @@ def find_nodes(board: Board, job: Job, run: Execution | None = None) -> tuple[li
 
 def unable(job: Job) -> str:
     """Return why no node can run the job, if it has an executor that nodes may lack. Otherwise return ""."""
-    if job.executor in ANYWHERE:
-        return ""
-    return f"{NO_NODE} {'with its tags ' if job.tags else ''}can run {job.executor}"
+    obstacle = _lacking(job)
+    return "" if obstacle is None else as_error(obstacle)
+
+
+def _lacking(job: Job) -> Obstacle | None:
+    return None if job.executor in ANYWHERE else Obstacle(executor=job.executor, tagged=bool(job.tags))
 
 
 def last_node(state: JobState, candidates: Candidates) -> Sequence[str]:
@@ -90,18 +109,17 @@ def waits_until(board: Board, job: Job, missing: Blocker, trigger: Trigger, now:
 
 def await_node(run: Execution, missing: Blocker, until: int) -> Execution:
     """Return the placeholder of a run that waits for a node."""
-    error = f"{listed(missing.away, 'is', 'are')} away" if missing.away else missing.detail
-    return msgspec.structs.replace(run, state=State.QUEUED, reason=missing.reason, error=error, not_before=until)
+    if missing.away:
+        missing = Blocker(missing.reason, f"{listed(missing.away, 'is', 'are')} away")
+    return missing.record(run, State.QUEUED, not_before=until)
 
 
 def give_up(run: Execution, job: Job, missing: Blocker, now: int) -> Execution:
     """Return the record of a run that got no node in time."""
-    state, reason, error = State.SKIPPED, missing.reason, missing.detail
-    if missing.away:
-        state, error = State.MISSED, f"{listed(missing.away, 'was', 'were')} away"
-        if _on_time_only(job, run.trigger):
-            reason = Reason.NOT_WANTED
-    return msgspec.structs.replace(run, state=state, reason=reason, error=error, not_before=0, finished=now)
+    if not missing.away:
+        return missing.record(run, State.SKIPPED, finished=now)
+    reason = Reason.NOT_WANTED if _on_time_only(job, run.trigger) else missing.reason
+    return Blocker(reason, f"{listed(missing.away, 'was', 'were')} away").record(run, State.MISSED, finished=now)
 
 
 def _on_time_only(job: Job, trigger: Trigger) -> bool:

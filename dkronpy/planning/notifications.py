@@ -171,7 +171,9 @@ def _add_alarm(
     the step has room."""
     reported = outbox.reported(name, alarm)
     if (not reported or now - reported >= DAY) and not _is_ending(alarm, alive):
-        outage = Outage(Problem.FAULT, alarm.since, now, node=alarm.node, detail=alarm.text, ended=alarm.ended)
+        outage = Outage(
+            Problem.FAULT, alarm.since, now, node=alarm.node, detail=alarm.text, ended=alarm.ended, title=alarm.title
+        )
         for channel in cluster_recipients(outbox.channels):
             if name == f"channel/{channel}":
                 continue  # it does not accept messages

@@ -17,7 +17,6 @@ from dkronpy.planning.counters import KNOWN, usual_duration
 from dkronpy.planning.missing_nodes import last_node
 from dkronpy.planning.outbox import is_pending
 from dkronpy.planning.run import Run
-from dkronpy.planning.targeting import DRAINED, UNABLE
 
 MAX_OVERLAPS: Final = 3
 """How many fires in a row may be skipped because an earlier run is in flight."""
@@ -118,10 +117,10 @@ def did_not_run(board: Board, state: JobState, job: Job, result: Execution) -> J
 def away_node(board: Board, state: JobState, job: Job) -> str:
     """Return the first node that could run the job and may come back; "" if there is none."""
     try:
-        away = board.candidates.of(job).away or last_node(state, board.candidates)
+        absent = board.candidates.of(job).absent
     except ValueError:  # the tags are invalid: see `find_nodes`
         return ""
-    return away[0].removesuffix(DRAINED).removesuffix(UNABLE) if away else ""
+    return absent[0][0] if absent else next(iter(last_node(state, board.candidates)), "")
 
 
 def overlapped(board: Board, state: JobState, result: Execution) -> JobState:

@@ -15,6 +15,7 @@ from dkronpy.planning.counters import uncounted
 from dkronpy.planning.dependents import start_dependents
 from dkronpy.planning.exclusions import among, early_fires
 from dkronpy.planning.external_runs import apply_reports, check_runs
+from dkronpy.planning.missing_nodes import Blocker
 from dkronpy.planning.notifications import notify
 from dkronpy.planning.overdue import find_overdue
 from dkronpy.planning.queued import drop, start_queued
@@ -81,9 +82,9 @@ def _start_due_fires(board: Board, step: Step, now: int) -> None:
         last = fire, job.name
         if _ran_early(board, step, job.name, fire):
             continue
-        reason, detail = board.exclusions.verdict(job, schedule, fire, now, board.pause)
+        reason, obstacle = board.exclusions.verdict(job, schedule, fire, now, board.pause)
         env = env_at(schedule, fire) if reason is None else {}
-        start(board, step, Decision(job, fire, reason=reason, detail=detail, env=env), now)
+        start(board, step, Decision(job, fire, reason=reason, obstacle=obstacle, env=env), now)
     if last is not None:
         step.cursor = board.cursor = msgspec.structs.replace(board.cursor, time=last[0], job=last[1])
 
@@ -113,7 +114,7 @@ def _kill(board: Board, step: Step, now: int) -> None:
             step.done.add(("kills", key))
         elif execution.waits:
             cancelled = msgspec.structs.replace(execution, ended_by=board.kills.pop(key))
-            drop(board, step, cancelled, Reason.CANCELLED, now)
+            drop(board, step, cancelled, Blocker(Reason.CANCELLED), now)
             step.done.add(("kills", key))
         elif execution.state is State.QUEUED:
             error = "ended while it waited for its next attempt"

@@ -7,13 +7,11 @@ from __future__ import annotations
 import heapq
 from collections.abc import Sequence
 
-import msgspec
-
-from dkronpy.model.execution import Execution, Reason, State, Trigger
+from dkronpy.model.execution import Execution, Obstacle, Reason, State, Trigger
 from dkronpy.model.job import CatchupPolicy, Concurrency, Job
 from dkronpy.planning.board import Board
 from dkronpy.planning.external_runs import no_report
-from dkronpy.planning.missing_nodes import MAX_AWAITING, await_node, find_nodes, give_up, waits_until
+from dkronpy.planning.missing_nodes import MAX_AWAITING, Blocker, await_node, find_nodes, give_up, waits_until
 from dkronpy.planning.results import count_missed, replace
 from dkronpy.planning.starting import find_blocker, launch
 from dkronpy.planning.step import Step
@@ -52,16 +50,16 @@ def _drop_obsolete(board: Board, step: Step, name: str, now: int) -> Job | None:
         placeholder = board.placeholder(name, groups[0])
         job = board.job_of(placeholder)
         if job is None:
-            drop(board, step, placeholder, Reason.DELETED, now)
+            drop(board, step, placeholder, Blocker(Reason.DELETED), now)
         elif job.external != (placeholder.reason == Reason.NO_REPORT):
-            drop(board, step, placeholder, Reason.CANCELLED, now, "the job's executor has changed")
+            drop(board, step, placeholder, Blocker(Reason.CANCELLED, "the job's executor has changed"), now)
         elif job.external:
             queue.has_no_node(job)  # it waits for reports
             return None
         elif job.concurrency in NEWEST_ONLY and len(groups) > 1:
             *older, newest = sorted(groups, key=lambda group: board.placeholder(name, group).decided)
             placeholder = board.placeholder(name, older[0])
-            drop(board, step, placeholder, Reason.SUPERSEDED, now, f"run {newest} replaced it")
+            drop(board, step, placeholder, Blocker(Reason.SUPERSEDED, Obstacle(newer=newest)), now)
         elif (result := _obsolete(board, job, groups, now)) is not None:
             _end(board, step, result)
         else:
@@ -75,13 +73,10 @@ def _obsolete(board: Board, job: Job, groups: Sequence[int], now: int) -> Execut
     latest = job.catchup.policy is CatchupPolicy.LATEST
     if len(groups) <= (1 if latest else MAX_AWAITING):
         return None
-    found = [board.placeholder(job.name, group) for group in groups]
-    fires = [fire for fire in found if fire.reason == Reason.NO_TARGET and fire.trigger is Trigger.SCHEDULE]
+    waiting = [board.placeholder(job.name, group) for group in groups]
+    fires = [fire for fire in waiting if fire.reason == Reason.NO_TARGET and fire.trigger is Trigger.SCHEDULE]
     if latest and len(fires) > 1:
-        error = f"run {fires[1].group} replaced it"
-        return msgspec.structs.replace(
-            fires[0], state=State.MISSED, reason=Reason.SUPERSEDED, not_before=0, finished=now, error=error
-        )
+        return Blocker(Reason.SUPERSEDED, Obstacle(newer=fires[1].group)).record(fires[0], State.MISSED, finished=now)
     _, missing = find_nodes(board, job)
     if missing is None or missing.reason is not Reason.NO_TARGET or len(fires) <= MAX_AWAITING:
         return None
@@ -102,7 +97,7 @@ def _start_oldest(board: Board, step: Step, job: Job, now: int) -> bool:
         launch(board, step, job, placeholder, nodes)
         return True
     if missing.reason is not Reason.NO_TARGET:
-        drop(board, step, placeholder, missing.reason, now, missing.detail)
+        drop(board, step, placeholder, missing, now)
         return True
     if not placeholder.not_before:  # it has been waiting for something else until now
         until = waits_until(board, job, missing, placeholder.trigger, now, since=now)
@@ -132,7 +127,7 @@ def _end_expired(board: Board, step: Step, now: int) -> None:
 def _expire(board: Board, step: Step, placeholder: Execution, now: int) -> None:
     job = board.job_of(placeholder)
     if job is None:
-        drop(board, step, placeholder, Reason.DELETED, now)
+        drop(board, step, placeholder, Blocker(Reason.DELETED), now)
         return
     if placeholder.reason == Reason.NO_REPORT:
         _end(board, step, no_report(placeholder, now))
@@ -141,16 +136,13 @@ def _expire(board: Board, step: Step, placeholder: Execution, now: int) -> None:
     if missing is not None and missing.reason is Reason.NO_TARGET:
         _end(board, step, give_up(placeholder, job, missing, now))
     else:  # a node has come; the run waits only for others to end
-        replace(board, step, msgspec.structs.replace(placeholder, reason=Reason.OVERLAP, error="", not_before=0))
+        replace(board, step, Blocker(Reason.OVERLAP).record(placeholder, State.QUEUED))
         board.queue.changed = True
 
 
-def drop(board: Board, step: Step, placeholder: Execution, reason: Reason, now: int, detail: str = "") -> None:
+def drop(board: Board, step: Step, placeholder: Execution, why: Blocker, now: int) -> None:
     """Drop a queued run, and record it as skipped."""
-    result = msgspec.structs.replace(
-        placeholder, state=State.SKIPPED, reason=reason, not_before=0, finished=now, error=detail
-    )
-    _end(board, step, result)
+    _end(board, step, why.record(placeholder, State.SKIPPED, finished=now))
 
 
 def _end(board: Board, step: Step, result: Execution) -> None:

@@ -7,7 +7,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.model.execution import OF_FIRES, Execution, Reason, State, Trigger
+from dkronpy.model.execution import OF_FIRES, Execution, Obstacle, Reason, State, Trigger
 from dkronpy.model.executors import EXTERNAL
 from dkronpy.model.job import CatchupPolicy, Concurrency, Job
 from dkronpy.model.order import Order
@@ -52,14 +52,14 @@ def start(board: Board, step: Step, decision: Decision, now: int) -> None:
     )
     if job.executor == EXTERNAL:
         if trigger is not Trigger.SCHEDULE or not is_reported(board, job.name, fire):
-            outcome = decide_fire(decided, job, decision.reason, decision.detail, now)
+            outcome = decide_fire(decided, job, decision.reason, decision.obstacle, now)
             if outcome.state.final:
                 _record(board, step, outcome)
             else:
                 _add(board, step, [outcome])
         return
     if decision.reason is not None:
-        _skip(board, step, decided, Blocker(decision.reason, decision.detail))
+        _skip(board, step, decided, Blocker(decision.reason, decision.obstacle))
         return
     nodes, missing = find_nodes(board, job, decided)
     no_node = missing is not None and missing.reason is Reason.NO_TARGET
@@ -74,8 +74,7 @@ def start(board: Board, step: Step, decision: Decision, now: int) -> None:
         else:
             _record(board, step, give_up(decided, job, missing, now))
     elif blocker is not None:
-        queued = msgspec.structs.replace(decided, state=State.QUEUED, reason=blocker.reason, error=blocker.detail)
-        _add(board, step, [queued])
+        _add(board, step, [blocker.record(decided, State.QUEUED)])
     elif missing is not None:
         _skip(board, step, decided, missing)
     else:
@@ -92,13 +91,13 @@ def find_blocker(board: Board, job: Job, *, new: bool) -> Blocker | None:
         first = board.placeholder(job.name, waiting[0])
         # A newer release may have queued it for a reason that this one doesn't know.
         reason = _REASONS.get(first.reason, Reason.GROUP_FULL)
-        return Blocker(reason, f"run {waiting[0]} is ahead of it in the queue")
+        return Blocker(reason, Obstacle(ahead=waiting[0]))
     if job.concurrency is not Concurrency.ALLOW and (groups := board.in_flight.get(job.name)):
-        return Blocker(Reason.OVERLAP, f"run {min(groups)} is in flight")
+        return Blocker(Reason.OVERLAP, Obstacle(in_flight=min(groups)))
     if job.concurrency_groups:
         names = job.concurrency_groups
         if queue.free(names) is None or (new and board.wanted(names)):
-            return Blocker(Reason.GROUP_FULL, f"no free place in {', '.join(names)}")
+            return Blocker(Reason.GROUP_FULL, Obstacle(full_groups=names))
     return None
 
 
@@ -148,6 +147,7 @@ def launch(board: Board, step: Step, job: Job, decided: Execution, nodes: list[s
             not_before=board.now if decided.waits else 0,
             waited_for=decided.reason,
             error="",
+            obstacle=None,
             epoch=board.epoch,
             spool=board.spools.get(node, ""),
             concurrency_group=place,
@@ -162,10 +162,7 @@ def launch(board: Board, step: Step, job: Job, decided: Execution, nodes: list[s
 
 def _skip(board: Board, step: Step, decided: Execution, why: Blocker) -> None:
     state = State.MISSED if why.reason in _TOO_LATE else State.SKIPPED
-    result = msgspec.structs.replace(
-        decided, state=state, reason=why.reason, error=why.detail, finished=decided.decided
-    )
-    _record(board, step, result)
+    _record(board, step, why.record(decided, state, finished=decided.decided))
 
 
 def _record(board: Board, step: Step, result: Execution) -> None:

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
-from dkronpy.model.execution import Execution, Origin, Reason, State, Trigger
+from dkronpy.model.execution import Execution, Obstacle, Origin, Reason, State, Trigger
 from dkronpy.model.external_runs import HostReport
 from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.notification import Notification
@@ -81,7 +81,7 @@ class Decision(msgspec.Struct, frozen=True):
     fire: int
     trigger: Trigger = Trigger.SCHEDULE
     reason: Reason | None = None
-    detail: str = ""
+    obstacle: Obstacle | None = None
     group: int | None = None
     """The run's group; None: the first free number from the fire's time on."""
     env: dict[str, str] = {}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Final
 
 from dkronpy.model.execution import OF_FIRES, Execution, Trigger, execution_id
@@ -21,10 +22,6 @@ ANYWHERE: Final = BUILT_IN | {""}
 """Executors for which any node will do. Without an executor, the node says what is wrong with the job."""
 EXPECTED: Final = frozenset({MemberStatus.ALIVE, MemberStatus.FAILED})
 """States of nodes that are present or may come back. A node that left doesn't come back."""
-DRAINED: Final = " (drained)"
-"""Follows the name of a node that is away only because it is drained."""
-UNABLE: Final = " (without the executor)"
-"""Follows the name of a node that is away only because it can't run the job's executor at the moment."""
 
 
 def matching(tags: Mapping[str, str], members: Iterable[Member]) -> list[str]:
@@ -43,7 +40,7 @@ def _with_tags(tags: Mapping[str, str], members: Iterable[Member]) -> Iterable[M
     return (member for member in members if all(member.tags.get(key) == value for key, value in wanted))
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class MatchingNodes:
     """The nodes that match a set of tags, by sorted names."""
 
@@ -51,10 +48,16 @@ class MatchingNodes:
     """Alive by gossip and not drained."""
     in_session: Sequence[str]
     """Those of them that are in session with the leader."""
-    away: Sequence[str]
-    """The others that may come back: out of contact, failed, drained or without the executor."""
+    absent: Sequence[tuple[str, str]]
+    """The others that may come back, as (name, remark). The remark is for those that are only drained, or only lack the
+    executor; it is empty for those that are out of contact or have failed."""
     limit: int
     """The number of nodes that the tags ask for."""
+
+    @cached_property
+    def away(self) -> Sequence[str]:
+        """The absent nodes, as messages name them."""
+        return [f"{name} ({remark})" if remark else name for name, remark in self.absent]
 
     def pick(self, rng: random.Random) -> list[str]:
         """Return the nodes for a run: all that are alive, or as many random ones as the tags ask for, preferably in
@@ -107,19 +110,19 @@ class Candidates:
 
     def _match(self, job: Job, counts: Sequence[int]) -> MatchingNodes:
         alive: list[str] = []
-        away: list[str] = []
+        absent: list[tuple[str, str]] = []
         for member in sorted(_with_tags(job.tags, able(job, self._members)), key=lambda member: member.name):
             if member.alive and member.name not in self._drained:
                 alive.append(member.name)
             if member.name in self._drained and member.status in EXPECTED:
-                away.append(member.name + DRAINED)
+                absent.append((member.name, "drained"))
             elif member.status in EXPECTED and member.name not in self._reachable:
-                away.append(member.name)
+                absent.append((member.name, ""))
         if job.executor not in BUILT_IN:
             lost = (member for member in self._members if member.has_lost(job.executor) and member.status in EXPECTED)
-            away += [member.name + UNABLE for member in _with_tags(job.tags, lost)]
+            absent += [(member.name, "without the executor") for member in _with_tags(job.tags, lost)]
         in_session = [name for name in alive if name in self._reachable]
-        return MatchingNodes(alive, in_session, away, min(counts, default=len(alive)))
+        return MatchingNodes(alive, in_session, absent, min(counts, default=len(alive)))
 
 
 # ---- The environment variables that describe an execution to its process. Their names come from dsari and Dkron.

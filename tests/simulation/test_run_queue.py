@@ -149,7 +149,7 @@ def test_records_say_what_a_run_waited_for() -> None:
     world.advance(30 * SECOND)
     first, second = sorted(world.history.values(), key=lambda execution: execution.group)
     assert (first.waited_for, first.not_before) == ("", 0)
-    assert second.waited_for == Reason.OVERLAP
+    assert (second.waited_for, second.error, second.obstacle) == (Reason.OVERLAP, "", None)
     assert second.not_before - second.decided >= 4 * SECOND
     assert second.started is not None
     assert second.started >= second.not_before

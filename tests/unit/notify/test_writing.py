@@ -5,15 +5,16 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from dkronpy.catalog.mirror import Versioned
 from dkronpy.history.contract import HistoryError
-from dkronpy.model.execution import Origin, Reason, State, Trigger
+from dkronpy.model.execution import Obstacle, Origin, Reason, State, Trigger
 from dkronpy.model.job import JobState
 from dkronpy.model.notification import Notification, Problem, Subject
 from dkronpy.notify.facts import Gatherer
 from dkronpy.notify.message import Message, as_text
 from dkronpy.notify.writing import write
 from dkronpy.store.contract import Unavailable
-from tests.support.notifying import DAY, DUE, HOUR, MINUTE, NOW, SECOND, Versioned, World, failed, notification
+from tests.support.notifying import DAY, DUE, HOUR, MINUTE, NOW, SECOND, World, failed, notification
 
 URL = "https://cron.example.com"
 
@@ -165,7 +166,7 @@ async def test_a_run_that_is_late_or_too_long() -> None:
     world = World()
     world.job("x", expected=30 * MINUTE)
     waits = {"attempt": 0, "node": "", "state": State.QUEUED, "reason": Reason.GROUP_FULL, "started": None}
-    await world.ran("x", finished=None, error="no free place in db", **waits)
+    await world.ran("x", finished=None, obstacle=Obstacle(full_groups=("db",)), **waits)
     late = failed("x", problem=Problem.LATE, since=DUE)
     assert await subject(world, late) == "x has not started: all places in db are taken"
     await world.ran("x", DUE - HOUR, started=DUE - 40 * MINUTE, state=State.RUNNING, finished=None)
@@ -302,6 +303,8 @@ async def test_faults_of_the_cluster() -> None:
     ended = Subject("node/db1", msgspec.structs.replace(fault.outage, ended=NOW))
     assert (await text(world, ended)).startswith("Resolved: db1 is gone\n\nYou don't have to do anything.\n\nFrom: ")
     assert await subject(world, fault, failed("a")) == "db1 is gone; 1 job failed: a"
+    titled = failed("node/St. Paul", problem=Problem.FAULT, title="St. Paul is gone.", detail="St. Paul is gone. Look.")
+    assert (await text(world, titled)).startswith("St. Paul is gone\n\nLook.\n\n")
 
 
 async def test_an_unchanged_definition() -> None:

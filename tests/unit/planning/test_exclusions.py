@@ -23,7 +23,7 @@ def test_a_revision_applies_to_later_fires() -> None:
     )
     excluded = [hour for hour in range(1, 12) if exclusions.at(JOB, hour * HOUR)]
     assert excluded == [3, 4, 5, 8, 9]
-    assert exclusions.at(JOB, 3 * HOUR) == Excluded("calendar c", 5 * HOUR + 1)
+    assert exclusions.at(JOB, 3 * HOUR) == Excluded("c", 5 * HOUR + 1)
     fire, found = 0, []
     while (fire := exclusions.next_fire(JOB, compiled(JOB), fire) or 0) and fire < 12 * HOUR:
         found.append(fire // HOUR)
