@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
-from importlib.util import find_spec
 from typing import Any, Final
 
 import msgspec
@@ -21,14 +20,13 @@ from dkronpy.catalog.mirror import Mirror
 from dkronpy.config import Settings
 from dkronpy.model.access import Need
 from dkronpy.model.activity import Action, ObjectKind
-from dkronpy.model.channel import Channel, ChannelRecord, Rule, notifier_fault
-from dkronpy.model.channel_secrets import SECRETS
-from dkronpy.model.fields import SpecError
+from dkronpy.model.channel import Channel, ChannelRecord, Rule
+from dkronpy.model.channel_secrets import without_secrets
 from dkronpy.model.notification import OWNER, Notification, Outage, Problem, Subject
 from dkronpy.model.processors import NOTIFIERS
 from dkronpy.notify.facts import Facts, JobFacts
 from dkronpy.notify.http import NotSent
-from dkronpy.notify.webhook import TemplateError, content_type, payload, render
+from dkronpy.notify.kinds import Letter, courier_of
 from dkronpy.notify.writing import write
 from dkronpy.planning.notifications import selects
 
@@ -39,19 +37,7 @@ def channel_fault(name: str, record: ChannelRecord, channels: Channels, settings
     """Return why this server can't send to a channel, and the fix; an empty text if nothing speaks against it."""
     if (fault := channels.fault(name, record)) is not None:
         return fault
-    channel = record.channel
-    if channel.notifier:
-        return notifier_fault(channel.notifier)
-    if channel.mail is not None and not channel.mail.host:
-        from dkronpy.notify.mail import server_of  # loads much that other channels don't need
-
-        try:
-            server_of(channel.mail, settings)
-        except NotSent as error:
-            return str(error)
-    if channel.apprise and find_spec("apprise") is None:
-        return "Apprise is not installed on this server: pip install 'dkronpy[apprise]'"
-    return ""
+    return courier_of(record.channel.kind).fault(record.channel, settings)
 
 
 def channel_faults(mirror: Mirror, channels: Channels, settings: Settings) -> list[str]:
@@ -112,7 +98,7 @@ class ChannelRoutes:
             raise answers.invalid(("name", f"{OWNER!r} stands for the owner_email of each job: choose another name"))
         dry_run = present(request, "dry_run")
         data = await json_object(request)
-        change = await self._channels.put(name, data, by=by(request), check=_check_body, dry_run=dry_run)
+        change = await self._channels.put(name, data, by=by(request), check=_check, dry_run=dry_run)
         shown = {**self._shape(name, change.new, self._context.visibility(request)), "changed_secrets": change.secrets}
         return answer(request, shown, status=201 if change.old is None and not dry_run else 200)
 
@@ -150,18 +136,11 @@ class ChannelRoutes:
         channel = record.channel
         if not visibility.unlimited:
             channel = msgspec.structs.replace(channel, rules=_rules_for(visibility, channel.rules))
-        shown = channel.document()
-        for secret in SECRETS:
-            kind, _, field = secret.partition(".")
-            if not field:
-                del shown[kind]
-            elif shown[kind] is not None:
-                del shown[kind][field]
         return {
             "name": name,
             "type": channel.kind,
             "target": record.channel.target,
-            **shown,
+            **without_secrets(channel.document()),
             "secrets": record.secrets,
             "fault": channel_fault(name, record, self._channels, self._settings()),
             "updated_at": time_or_null(record.since),
@@ -186,22 +165,8 @@ def _test_message(channel: str, now: int, by: str) -> Notification:
     return Notification(channel, now, (Subject("test", outage),))
 
 
-def _check_body(channel: Channel) -> None:
-    """Fill in a web hook's template with a test message. Raises SpecError if that fails, or if the result is not JSON
-    although the hook says so."""
-    hook = channel.webhook
-    if hook is None or not hook.body:
-        return
+def _check(channel: Channel) -> None:
+    """Try a channel with a test message, without sending it. Raises SpecError."""
     message = _test_message("", 1, "")
     facts = Facts(message, tuple(map(JobFacts, message.subjects)), 1)
-    headers = {name.lower(): value for name, value in hook.headers.items()}
-    form = headers.get("content-type") or content_type(hook.body)
-    try:
-        body = render(hook.body, payload("", facts, write(facts)), form)
-        if form.partition(";")[0].strip().lower().endswith("json"):
-            msgspec.json.decode(body)
-    except TemplateError as error:
-        raise SpecError([("webhook.body", str(error))]) from None
-    except msgspec.DecodeError as error:
-        fix = 'write fields in quotes, as in {"text": "{{title}}"}, or set another Content-Type in headers'
-        raise SpecError([("webhook.body", f"does not result in JSON ({error}): {fix}")]) from None
+    courier_of(channel.kind).check(channel, Letter("", facts, write(facts)))

@@ -8,13 +8,16 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Annotated, Any, Final
 
+import msgspec
 from pydantic import Field
 
 from dkronpy.client import Client, NotFound, Refused
 from dkronpy.files.documents import Document, with_texts
 from dkronpy.model.access import Role
 from dkronpy.model.calendar import Calendar
-from dkronpy.model.channel import Channel
+from dkronpy.model.channel import Channel, record_in
+from dkronpy.model.channel_kinds import KINDS as CHANNEL_KINDS
+from dkronpy.model.channel_secrets import without_secrets
 from dkronpy.model.document import Document as Record
 from dkronpy.model.document import differences, written_fields
 from dkronpy.model.fields import SpecError, Text, check_group_name, check_name, validated
@@ -97,7 +100,7 @@ def planned(client: Client, document: Document) -> Plan:
         raise ValueError("\n".join(problems)) from error
     except ValueError as error:
         raise ValueError(f"{kind}/{name}: {error}") from error
-    plan = Plan(kind, name, written, _document(record), old, _defaults(record))
+    plan = Plan(kind, name, written, _document(record), old, _defaults(rules.record))
     if isinstance(record, Calendar) and record.icalendar:
         plan.written["icalendar"] = record.icalendar  # shorter, if the file's was long
         plan.warnings = [{"field": "icalendar", "message": text} for text in coverage(record, time.time_ns())[1]]
@@ -119,10 +122,10 @@ def _document(record: Record) -> Json:
     return {field: value for field, value in record.document().items() if field != "name"}
 
 
-def _defaults(record: Record) -> Json:
+def _defaults(record: type[Record]) -> Json:
     """Return the defaults of the fields that users can leave out."""
-    required = {field.name: getattr(record, field.name) for field in written_fields(type(record)) if field.required}
-    return {field: value for field, value in type(record)(**required).document().items() if field not in required}
+    required: Json = {field.name: msgspec.UNSET for field in written_fields(record) if field.required}
+    return {field: value for field, value in record(**required).document().items() if field not in required}
 
 
 def _checked(record: type[Record], data: Json) -> Record:
@@ -157,8 +160,9 @@ def _channel_plan(client: Client, name: str, written: Json) -> Plan:
     changed = answer["changed_secrets"]
     new = _with_marks(_only({**answer}, Channel), changed, answer["secrets"], "(new secret)")
     old = found and _with_marks(_only(found, Channel), changed, found["secrets"], "(secret)")
-    defaults = {key: value for key, value in _EMPTY_CHANNEL.items() if new.get(key) is not None}
-    return Plan("channel", name, written, new, old, defaults)
+    defaults = {key: value for key, value in _defaults(Channel).items() if new.get(key) is not None}
+    defaults |= {key: _defaults(record) for key in defaults.keys() & CHANNEL_KINDS.keys() if (record := record_in(key))}
+    return Plan("channel", name, written, new, old, without_secrets(defaults))
 
 
 def _with_marks(document: Json, changed: Iterable[str], present: Iterable[str], mark: str) -> Json:
@@ -169,18 +173,6 @@ def _with_marks(document: Json, changed: Iterable[str], present: Iterable[str], 
     return document
 
 
-_EMPTY_CHANNEL: Final[Json] = {
-    "description": "",
-    "default": False,
-    "cluster": False,
-    "rules": [],
-    "quiet": [],
-    "limit": 20,
-    "notifier": "",
-    "notifier_config": {},
-    "mail": {"host": "", "port": 0, "encryption": "auto", "username": "", "sender": ""},
-    "webhook": {"method": "POST", "body": ""},
-}
 KINDS: Final[dict[str, _Kind]] = {
     "group": _Kind(
         _Group,

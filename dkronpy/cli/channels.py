@@ -10,45 +10,54 @@ from typing import TYPE_CHECKING, Any, Final
 from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.files import display_name, read_argument
 from dkronpy.cli.output import Column, Field, Listing, pairs
-from dkronpy.cli.parser import add_command, add_group, add_pairs, count
+from dkronpy.cli.parser import add_command, add_group, add_pairs, count, pair
 from dkronpy.cli.terminal import show_blackout, show_time
 from dkronpy.client import NotFound, Unavailable
+from dkronpy.model.channel_kinds import KINDS
 
 if TYPE_CHECKING:
-    from argparse import ArgumentParser, Namespace
+    from argparse import ArgumentParser, Namespace, _ActionsContainer
+    from collections.abc import Callable, Iterator
 
     from dkronpy.cli.context import Context
     from dkronpy.cli.parser import Subcommands
     from dkronpy.client import Channel
+    from dkronpy.model.channel_kinds import ChannelInput
 
-_KINDS: Final = {"mail": "mail.to", "webhook": "webhook.url", "apprise": "apprise", "notifier": "notifier"}
-"""The kinds of channels, and the field that each must have."""
-_FIELDS: Final = (
-    *_KINDS.values(),
-    *("mail.host", "mail.port", "mail.encryption", "mail.username", "mail.password", "mail.sender"),
-    *("webhook.method", "webhook.headers", "webhook.body"),
-    *("notifier_config", "description", "default", "cluster", "quiet", "limit"),
-)
-"""The fields that options set. Each option stores its value under the name of its field."""
-_SECRETS: Final = {"mail.password": "password", "webhook.url": "URL", "apprise": "URL"}
+_INPUTS: Final = {entered.path: (name, entered) for name, kind in KINDS.items() for entered in kind.inputs}
+"""What users enter for any kind, with the name of that kind, by field."""
+_COMMON: Final = ("description", "default", "cluster", "quiet", "limit")
+"""The other fields that options set. Each option stores its value under the name of its field."""
+_TYPES: Final[dict[str, tuple[str, dict[str, Any]]]] = {
+    "number": ("", {"type": count}),
+    "items": ("repeatable", {"action": "append"}),
+    "lines": ("may be @FILE", {}),
+    "pairs": ("replaces all others; @FILE has one a line; repeatable", {"action": "append"}),
+    "options": ("a secret one may be @FILE or -; repeatable", {"action": "append", "type": pair}),
+}
+"""What the help says about the options for a type of input, and how they are parsed."""
+_SHOWN: Final[dict[str, Callable[[Any], str]]] = {"items": ", ".join, "pairs": pairs, "options": pairs}
 _RULE: Final = {"job": "jobs", "tag": "tags", "metadata": "metadata", "group": "groups", "owner": "owner"}
 """Options that make up a rule, and its fields."""
 _EMPTY: Final[dict[str, tuple[str, Any]]] = {
     "rules": ("rules", []),
     "quiet": ("quiet", []),
-    "password": ("mail.password", ""),
-    "headers": ("webhook.headers", {}),
+    **{
+        entered.path.rpartition(".")[2]: (entered.path, {} if entered.type == "pairs" else "")
+        for kind in KINDS.values()
+        for entered in kind.inputs[1:]
+        if entered.secret
+    },
 }
 """The choices of --clear."""
 _QUIET: Final = re.compile(r"(?:([A-Za-z,-]+) +)?(\d\d?):(\d\d) *[-–] *(\d\d?):(\d\d)(?: +([A-Za-z][\w+/-]*))?")
 _MORE: Final = """\
-A new channel needs --mail, --webhook, --apprise or --notifier. Options that are
-not given stay as they are.
+A new channel needs one of the options under "where to". Options that are not
+given stay as they are.
 
-The values of --webhook, --apprise, --password and --header are secrets, and so
-are some options of notifiers: nobody can read them back. To keep them out of the shell's history, write @FILE to read
-a value from a file, or - to read it from standard input. A password that begins
-with @ must come from one of these.
+Nobody can read secret values back. To keep them out of the shell's history,
+write @FILE to read a value from a file, or - to read it from standard input. A
+password that begins with @ must come from one of these.
 
 --job, --tag, --metadata, --group and --owner select jobs. Those that meet all
 of these conditions are reported to the channel. For several such rules, use
@@ -79,34 +88,13 @@ def add_commands(commands: Subcommands) -> None:
 
 
 def _add_fields(change: ArgumentParser) -> None:
-    kinds = change.add_argument_group("where to").add_mutually_exclusive_group()
-    kinds.add_argument(
-        "--mail", dest="mail.to", action="append", metavar="ADDRESS", help="mail to this address; repeatable"
-    )
-    kinds.add_argument("--webhook", dest="webhook.url", metavar="URL", help="an HTTP request to this URL")
-    kinds.add_argument("--apprise", metavar="URL", help="a service that Apprise knows, by its URL")
-    kinds.add_argument("--notifier", metavar="NAME", help="a notifier of a package that all servers have")
-    notifier = change.add_argument_group("notifier of a package", "A new --notifier needs all its options.")
-    add_pairs(notifier, "--option", "an option; that of a secret may be @FILE or -", "NAME=VALUE")
-    mail = change.add_argument_group("mail", "Without --host, the mail server of the servers' settings sends it.")
-    mail.add_argument("--host", dest="mail.host", metavar="HOST", help="the mail server")
-    mail.add_argument("--port", dest="mail.port", type=count, metavar="PORT")
-    mail.add_argument("--encryption", dest="mail.encryption", choices=["auto", "starttls", "tls", "none"])
-    mail.add_argument("--username", dest="mail.username", metavar="NAME")
-    mail.add_argument("--password", dest="mail.password", metavar="PASSWORD")
-    mail.add_argument("--sender", dest="mail.sender", metavar="ADDRESS")
-    webhook = change.add_argument_group("web hook")
-    webhook.add_argument("--method", dest="webhook.method", metavar="METHOD", help="default: POST")
-    webhook.add_argument(
-        "--header",
-        dest="webhook.headers",
-        action="append",
-        metavar="'NAME: VALUE'",
-        help="replaces all headers; @FILE has one a line; repeatable",
-    )
-    webhook.add_argument(
-        "--body", dest="webhook.body", metavar="TEMPLATE", help="default: a JSON object with everything; or @FILE"
-    )
+    targets = change.add_argument_group("where to").add_mutually_exclusive_group()
+    for kind in KINDS.values():
+        _add_input(targets, kind.inputs[0])
+    for kind in KINDS.values():  # in a loop of its own, or the usage would not show that the targets exclude each other
+        group = change.add_argument_group(f"with {kind.inputs[0].flag}")
+        for entered in kind.inputs[1:]:
+            _add_input(group, entered)
     jobs = change.add_argument_group("which jobs")
     jobs.add_argument(
         "--default",
@@ -130,6 +118,24 @@ def _add_fields(change: ArgumentParser) -> None:
     rest.add_argument("--limit", type=count, metavar="NUMBER", help="the most messages in an hour")
     change.add_argument("--description", metavar="TEXT")
     change.add_argument("--clear", action="append", default=[], choices=[*_EMPTY], help="repeatable")
+
+
+def _add_input(group: _ActionsContainer, entered: ChannelInput) -> None:
+    remark, parsing = _TYPES.get(entered.type, ("", {}))
+    about = (
+        entered.help,
+        entered.default and f"default: {entered.default}",
+        "secret" if entered.secret else "",
+        remark,
+    )
+    group.add_argument(
+        entered.flag,
+        dest=entered.path,
+        metavar=entered.metavar,
+        choices=[*entered.choices] or None,
+        help="; ".join(filter(None, about)),
+        **parsing,
+    )
 
 
 def quiet_time(text: str) -> dict[str, str]:
@@ -166,10 +172,6 @@ def list_channels(context: Context, _arguments: Namespace) -> Exit:
 
 def show_channel(context: Context, arguments: Namespace) -> Exit:
     channel = context.client.channel(arguments.channel)
-    mail, webhook = channel["mail"] or {}, channel["webhook"] or {}
-    login = f" as {mail['username']}" if mail.get("username") else ""
-    port = f":{mail['port']}" if mail.get("port") else ""
-    server = f"{mail['host']}{port}{login}" if mail.get("host") else ""
     context.output.fields(
         channel,
         [
@@ -177,11 +179,7 @@ def show_channel(context: Context, arguments: Namespace) -> Exit:
             Field("Description", channel["description"]),
             Field("Type", channel["type"]),
             Field("Target", channel["target"]),
-            Field("Mail server", server or ("of the servers' settings" if mail else "")),
-            Field("Sender", mail.get("sender", "")),
-            Field("Options", pairs(channel.get("notifier_config") or {})),
-            Field("Method", webhook.get("method", "")),
-            Field("Body", webhook.get("body", "")),
+            *_details(channel),
             Field("Secrets", ", ".join(channel["secrets"])),
             Field("Messages about", _subjects(channel, "\n")),
             Field("Quiet", "\n".join(show_blackout(blackout) for blackout in channel["quiet"])),
@@ -191,6 +189,15 @@ def show_channel(context: Context, arguments: Namespace) -> Exit:
         ],
     )
     return Exit.OK
+
+
+def _details(channel: Channel) -> Iterator[Field]:
+    """Yield what a channel has besides its target and its secrets. A newer server may have kinds that are unknown."""
+    kind = KINDS.get(channel["type"])
+    for entered in kind.inputs[1:] if kind else ():
+        if not entered.secret:
+            value = entered.value_in(channel)
+            yield Field(entered.label, _SHOWN.get(entered.type, str)(value) if value else entered.default)
 
 
 def _subjects(channel: Channel, separator: str = "; ") -> str:
@@ -217,67 +224,67 @@ def set_channel(context: Context, arguments: Namespace) -> Exit:
         old: dict[str, Any] = {**context.client.channel(name)}
     except NotFound:
         old = {}
-    arguments.notifier_config = _options(context, old, arguments) if arguments.option else None
-    new = _changed(old, arguments)
-    found = context.client.put_channel(name, new)
-    if found["fault"]:
-        context.note(f"dkron: channel {name} can't send yet: {found['fault']}")
-        context.output.done(found, f"Saved channel {name}.")
+    saved = context.client.put_channel(name, _changed(context, old, arguments))
+    if saved["fault"]:
+        context.note(f"dkron: channel {name} can't send yet: {saved['fault']}")
+        context.output.done(saved, f"Saved channel {name}.")
     else:
-        context.output.done(found, f"Channel {name} sends to {found['target']}. Try it: dkron channel test {name}")
+        context.output.done(saved, f"Channel {name} sends to {saved['target']}. Try it: dkron channel test {name}")
     return Exit.OK
 
 
-def _options(context: Context, old: dict[str, Any], arguments: Namespace) -> dict[str, str]:
-    """Return the options of the channel's notifier with those that are given. Raises CommandError."""
-    name = arguments.notifier or old.get("notifier")
-    if not name:
-        raise CommandError("--option is only for channels with --notifier", Exit.USAGE)
-    known = {notifier["name"]: notifier["options"] for notifier in context.client.notifiers()}
-    secrets = {option["name"] for option in known.get(name, ()) if option["type"] == "secret"}
-    given = {option: secret(text, option) if option in secrets else text for option, text in arguments.option}
-    return {**old["notifier_config"], **given} if old.get("notifier") == name else given
-
-
-def _changed(old: dict[str, Any], arguments: Namespace) -> dict[str, Any]:
+def _changed(context: Context, old: dict[str, Any], arguments: Namespace) -> dict[str, Any]:
     """Return the channel with the given options. Raises CommandError."""
-    given = {path: value for path in _FIELDS if (value := getattr(arguments, path)) is not None}
-    for path, what in _SECRETS.items():
+    given = {path: value for path in (*_INPUTS, *_COMMON) if (value := getattr(arguments, path)) is not None}
+    cleared = dict(_EMPTY[choice] for choice in arguments.clear)
+    kind = next((name for name, kind in KINDS.items() if kind.inputs[0].path in given), old.get("type", ""))
+    for path, (owner, entered) in _INPUTS.items():
+        if owner != kind and path in given | cleared:
+            raise CommandError(f"{entered.flag} is only for channels with {KINDS[owner].inputs[0].flag}", Exit.USAGE)
         if path in given:
-            given[path] = secret(given[path], what)
-    if "webhook.headers" in given:
-        given["webhook.headers"] = _headers(given["webhook.headers"])
-    if given.get("webhook.body", "").startswith("@"):
-        given["webhook.body"] = read_argument(given["webhook.body"][1:])
+            value = given[path]
+            given[path] = _options(context, old, arguments) if entered.type == "options" else _read(entered, value)
     rule = {field: value for option, field in _RULE.items() if (value := getattr(arguments, option))}
     if rule:
         given["rules"] = [
             {field: dict(value) if field in ("tags", "metadata") else value for field, value in rule.items()}
         ]
-    given |= {path: empty for field in arguments.clear for path, empty in [_EMPTY[field]]}
 
     new = {**old}
-    kind = next((kind for kind, path in _KINDS.items() if path in given), old.get("type", ""))
     if kind != old.get("type"):
-        new |= dict.fromkeys(_KINDS)
-        new.pop("notifier_config", None)
-    for path, value in given.items():
+        new = {field: value for field, value in old.items() if field not in _INPUTS} | dict.fromkeys(KINDS)
+    for path, value in (given | cleared).items():
         outer, _, field = path.partition(".")
-        if field and outer != kind:
-            option = "header" if field == "headers" else field
-            raise CommandError(f"--{option} is only for channels with --{outer}", Exit.USAGE)
         new[outer] = {**(new.get(outer) or {}), field: value} if field else value
     return new
 
 
-def secret(text: str, what: str) -> str:
+def _options(context: Context, old: dict[str, Any], arguments: Namespace) -> dict[str, str]:
+    """Return the options of the channel's notifier with those that are given. Raises CommandError."""
+    name = arguments.notifier or old.get("notifier", "")
+    known = {notifier["name"]: notifier["options"] for notifier in context.client.notifiers()}
+    secrets = {option["name"] for option in known.get(name, ()) if option["type"] == "secret"}
+    given = {option: _secret(text, option) if option in secrets else text for option, text in arguments.notifier_config}
+    return {**old["notifier_config"], **given} if old.get("notifier") == name else given
+
+
+def _read(entered: ChannelInput, value: Any) -> Any:
+    """Return the value that an option stands for. Raises CommandError."""
+    if entered.type == "pairs":
+        return _pairs(entered, value)
+    if entered.secret:
+        return _secret(value, "URL").strip() if entered.type == "url" else _secret(value, entered.label.lower())
+    return read_argument(value[1:]) if entered.type == "lines" and value.startswith("@") else value
+
+
+def _secret(text: str, what: str) -> str:
     """Return the value of an option that is a secret: the text itself, `@FILE`, or `-` for standard input. Raises
     CommandError."""
     first, *more = _secret_lines(text, what)
     if more:
         name = display_name(text.removeprefix("@"))
         raise CommandError(f"{name} has several lines: it must contain only the {what}", Exit.USAGE)
-    return first.strip() if what == "URL" else first
+    return first
 
 
 def _secret_lines(text: str, what: str) -> list[str]:
@@ -289,21 +296,21 @@ def _secret_lines(text: str, what: str) -> list[str]:
     if text != "-" and text[:1] != "@":
         return [text]
     name = text.removeprefix("@")
-    found = [line for line in read_argument(name).split("\n") if line.strip()]
-    if not found:
+    lines = [line for line in read_argument(name).split("\n") if line.strip()]
+    if not lines:
         raise CommandError(f"{display_name(name)} is empty: it must contain the {what}", Exit.USAGE)
-    return found
+    return lines
 
 
-def _headers(given: list[str]) -> dict[str, str]:
-    headers: dict[str, str] = {}
+def _pairs(entered: ChannelInput, given: list[str]) -> dict[str, str]:
+    values: dict[str, str] = {}
     for text in given:
-        for line in "\n".join(_secret_lines(text, "header")).splitlines():
+        for line in "\n".join(_secret_lines(text, entered.label.lower())).splitlines():
             name, colon, value = line.partition(":")
             if not colon:
-                raise CommandError(f"--header: {name[:40]!r} has no colon: write 'NAME: VALUE'", Exit.USAGE)
-            headers[name.strip()] = value.strip()
-    return headers
+                raise CommandError(f"{entered.flag}: {name[:40]!r} has no colon: write 'NAME: VALUE'", Exit.USAGE)
+            values[name.strip()] = value.strip()
+    return values
 
 
 def delete_channel(context: Context, arguments: Namespace) -> Exit:
@@ -314,10 +321,10 @@ def delete_channel(context: Context, arguments: Namespace) -> Exit:
 def test_channel(context: Context, arguments: Namespace) -> Exit:
     name = arguments.channel
     try:
-        found = context.client.test_channel(name)
+        channel = context.client.test_channel(name)
     except Unavailable as error:
         if error.status != 502:
             raise
         raise CommandError(str(error), Exit.FAILED) from error
-    context.output.done(found, f"Sent a test message to {found['target']}.")
+    context.output.done(channel, f"Sent a test message to {channel['target']}.")
     return Exit.OK

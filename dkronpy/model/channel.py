@@ -6,14 +6,16 @@ import re
 from collections.abc import Mapping
 from enum import StrEnum
 from ipaddress import ip_address
-from typing import Annotated, Any, Final, cast
+from operator import attrgetter
+from typing import Annotated, Any, Final, cast, get_args
 from urllib.parse import urlsplit
 
 import msgspec
 from pydantic import AfterValidator, Field
 
 from dkronpy.model.calendar import Blackouts
-from dkronpy.model.document import Document
+from dkronpy.model.channel_kinds import KINDS
+from dkronpy.model.document import Document, written_fields
 from dkronpy.model.fields import CHOICE, MAX_ENTRIES, GroupName, Key, List, Text, Texts, Value, Values
 from dkronpy.model.options import OptionReader
 from dkronpy.model.processors import NOTIFIERS, Problems
@@ -78,12 +80,6 @@ def _url(text: str) -> str:
     if parts.scheme not in ("http", "https") or not host:
         raise ValueError(f"has no host, or another scheme than http and https: {fix}")
     return text
-
-
-def origin(url: str) -> str:
-    """Return the scheme, the host and the port of a URL."""
-    parts = urlsplit(url)
-    return f"{parts.scheme}://{parts.netloc.rpartition('@')[2].lower()}"
 
 
 def _apprise(text: str) -> str:
@@ -182,7 +178,7 @@ class Rule(Document, frozen=True, gc=False, omit_defaults=True):
 
 
 class Channel(Document, frozen=True, gc=False, omit_defaults=True):
-    """A way to tell people: `mail`, `webhook`, `apprise` or `notifier`, exactly one of them."""
+    """A way to tell people. It has the field of exactly one of the `KINDS`."""
 
     description: Text = ""
     mail: Mail | None = None
@@ -207,8 +203,9 @@ class Channel(Document, frozen=True, gc=False, omit_defaults=True):
     def check(self) -> None:
         given = [name for name in KINDS if getattr(self, name)]
         if len(given) != 1:
-            found = f", not {' and '.join(given)}" if given else ""
-            raise ValueError(f"must have exactly one of mail, webhook, apprise and notifier{found}")
+            *others, last = KINDS
+            instead = f", not {' and '.join(given)}" if given else ""
+            raise ValueError(f"must have exactly one of {', '.join(others)} and {last}{instead}")
         if self.notifier_config and not self.notifier:
             raise ValueError("has notifier_config without a notifier: write its name in notifier")
 
@@ -219,16 +216,15 @@ class Channel(Document, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def target(self) -> str:
-        """Return where messages go, without secrets: the receivers, the web hook's scheme and host, the notifier, or
-        only the scheme of Apprise's URL, where the host may be a token."""
-        if self.mail is not None:
-            return ", ".join(self.mail.to)
-        if self.notifier:
-            return self.notifier
-        return f"{self.apprise.partition('://')[0]}://" if self.webhook is None else origin(self.webhook.url)
+        """Return where messages go, without secrets."""
+        kind = KINDS[self.kind]
+        return kind.target(attrgetter(kind.inputs[0].path)(self))
 
 
-KINDS: Final = ("mail", "webhook", "apprise", "notifier")
+def record_in(name: str) -> type[Document] | None:
+    """Return the type of the record in a channel's field, if it has one."""
+    types = (part for field in written_fields(Channel) if field.name == name for part in get_args(field.type))
+    return next((part for part in types if isinstance(part, type) and issubclass(part, Document)), None)
 
 
 def notifier_fault(name: str) -> str:

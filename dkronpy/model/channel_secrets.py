@@ -3,16 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any, Final, cast
+from operator import attrgetter
+from typing import Any, Final, TypeVar, cast
 
 import msgspec
 
-from dkronpy.model.channel import KINDS, Channel, Encryption, Mail, Webhook, origin
+from dkronpy.model.channel import Channel, record_in
+from dkronpy.model.channel_kinds import KINDS
 from dkronpy.model.options import OptionType
 from dkronpy.model.processors import NOTIFIERS
 
-SECRETS: Final = ("mail.password", "webhook.url", "webhook.headers", "apprise")
+_Record = TypeVar("_Record", bound=msgspec.Struct)
+
+SECRETS: Final = tuple(entered.path for kind in KINDS.values() for entered in kind.inputs if entered.secret)
 """The fields that are secret, apart from options of notifiers."""
+_TARGETS: Final = frozenset(kind.inputs[0].path for kind in KINDS.values())
+"""The fields that say where messages go."""
 _OPTION: Final = "notifier_config."
 """How the fields of notifiers' options begin."""
 Secrets = dict[str, Any]
@@ -21,18 +27,19 @@ Secrets = dict[str, Any]
 
 def split_secrets(channel: Channel) -> tuple[Channel, Secrets]:
     """Return a channel without its secrets, and the secrets. Of URLs, only what `Channel.target` shows stays."""
-    mail, webhook = channel.mail, channel.webhook
-    values = (mail and mail.password, webhook and webhook.url, webhook and webhook.headers, channel.apprise)
-    options = {name: text for name, text in channel.notifier_config.items() if _is_secret(channel.notifier, name)}
-    public = msgspec.structs.replace(
-        channel,
-        notifier_config={name: text for name, text in channel.notifier_config.items() if name not in options},
-        mail=mail and msgspec.structs.replace(mail, password=""),
-        webhook=webhook and msgspec.structs.replace(webhook, url=channel.target, headers={}),
-        apprise=channel.target if channel.apprise else "",
-    )
-    fields = [*zip(SECRETS, values, strict=True), *((f"{_OPTION}{name}", text) for name, text in options.items())]
-    return public, {field: secret for field, secret in fields if secret}
+    public, secrets = channel, Secrets()
+    for entered in KINDS[channel.kind].inputs:
+        if entered.secret and (secret := attrgetter(entered.path)(channel)):
+            secrets[entered.path] = secret
+            public = _replaced(public, entered.path, channel.target if entered.path in _TARGETS else type(secret)())
+    options = {name: text for name, text in channel.notifier_config.items() if not _is_secret(channel.notifier, name)}
+    secrets |= {_OPTION + name: text for name, text in channel.notifier_config.items() if text and name not in options}
+    return msgspec.structs.replace(public, notifier_config=options), secrets
+
+
+def _replaced(record: _Record, path: str, value: object) -> _Record:
+    field, _, rest = path.partition(".")
+    return msgspec.structs.replace(record, **{field: _replaced(getattr(record, field), rest, value) if rest else value})
 
 
 def _is_secret(notifier: str, option: str) -> bool:
@@ -43,20 +50,21 @@ def _is_secret(notifier: str, option: str) -> bool:
 
 def join_secrets(public: Channel, secrets: Secrets) -> Channel:
     """Undo `split_secrets`."""
-    mail, webhook = public.mail, public.webhook
-    return msgspec.structs.replace(
-        public,
-        mail=mail and msgspec.structs.replace(mail, password=secrets.get("mail.password", "")),
-        webhook=webhook
-        and msgspec.structs.replace(
-            webhook, url=secrets.get("webhook.url", ""), headers=secrets.get("webhook.headers", {})
-        ),
-        apprise=secrets.get("apprise", ""),
-        notifier_config={
-            **public.notifier_config,
-            **{field.removeprefix(_OPTION): text for field, text in secrets.items() if field.startswith(_OPTION)},
-        },
-    )
+    options = {field.removeprefix(_OPTION): text for field, text in secrets.items() if field.startswith(_OPTION)}
+    channel = msgspec.structs.replace(public, notifier_config={**public.notifier_config, **options})
+    for field in secrets.keys() & SECRETS:
+        channel = _replaced(channel, field, secrets[field])
+    return channel
+
+
+def without_secrets(document: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a channel's JSON without the fields in `SECRETS`."""
+    public = {field: value for field, value in document.items() if field not in SECRETS}
+    for kind in KINDS:
+        if isinstance(inner := public.get(kind), dict):
+            fields = cast("dict[str, Any]", inner).items()
+            public[kind] = {field: value for field, value in fields if f"{kind}.{field}" not in SECRETS}
+    return public
 
 
 def omitted(data: Mapping[str, Any], stored: Iterable[str], notifier: str = "") -> tuple[str, ...]:
@@ -75,39 +83,27 @@ def _is_omitted(data: Mapping[str, Any], notifier: str, kind: str, field: str = 
 
 
 def _inner(data: Mapping[str, Any], kind: str) -> dict[str, Any] | None:
-    """Return the `mail`, `webhook` or `notifier_config` that users wrote as an object, if it is one."""
-    given = data.get(kind)
-    match kind:
-        case "mail":
-            value = Mail.expanded(given)
-        case "webhook":
-            value = Webhook.expanded(given)
-        case _:
-            value = given or {}
+    """Return what users wrote in a field as an object, if it is one."""
+    given, record = data.get(kind), record_in(kind)
+    value = (given or {}) if record is None else record.expanded(given)
     return cast("dict[str, Any]", value) if isinstance(value, dict) else None
 
 
 def with_secrets(data: Mapping[str, Any], secrets: Secrets) -> dict[str, Any]:
     """Return what users wrote with these secrets, which it omits."""
-    found = {**data}
+    complete = {**data}
     for path, secret in secrets.items():
         kind, _, field = path.partition(".")
-        found[kind] = {**(_inner(found, kind) or {}), field: secret} if field else secret
-    return found
+        complete[kind] = {**(_inner(complete, kind) or {}), field: secret} if field else secret
+    return complete
 
 
 def server_of(channel: Channel) -> str:
-    """Return the server that gets a channel's password or headers, and whether they travel without encryption. For a
-    notifier, any option may say where its secrets go."""
-    if channel.webhook is not None:
-        return origin(channel.webhook.url)
-    if channel.mail is not None:
-        mail = channel.mail
-        host = f"{mail.host.lower() or 'the mail server of the settings'}{f':{mail.port}' if mail.port else ''}"
-        return f"{host} without encryption" if mail.encryption is Encryption.NONE else host
-    return " ".join((channel.notifier, *(f"{name}={text}" for name, text in sorted(channel.notifier_config.items()))))
+    """Return who gets the secrets of a channel, which lacks them."""
+    server = KINDS[channel.kind].server
+    return channel.target if server is None else server(channel.document())
 
 
 def is_bound(field: str) -> bool:
     """Whether a secret is only kept for the server that it was given for."""
-    return field in ("mail.password", "webhook.headers") or field.startswith(_OPTION)
+    return field not in _TARGETS

@@ -28,6 +28,8 @@ _SEQUENCE: Final = re.compile(
     r"|\x1b[ -/]*[0-~]",
     re.MULTILINE,
 )
+_COMMAND: Final = re.compile(r"@(?=\w)|<(?=\S)|\](?=\()")
+"""How mentions, tags and links begin, in the languages of chats."""
 _JOINERS: Final = "\u200c\u200d"
 """Some scripts and emoji need these."""
 
@@ -55,6 +57,11 @@ def one_line(text: str, limit: int = MAX_LINE) -> str:
     """Return the text as one line of at most `limit` characters."""
     line = " ".join(plain(text.replace("\r", " ")).split())
     return line if len(line) <= limit else line[: limit - 1].rstrip() + "…"
+
+
+def harmless(text: str) -> str:
+    """Return the text with an invisible character in whatever a chat could take for a mention, a tag or a link."""
+    return _COMMAND.sub("\\g<0>\u200b", text)
 
 
 def last_lines(output: bytes) -> str:

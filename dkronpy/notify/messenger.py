@@ -12,12 +12,13 @@ from dkronpy.catalog.secrets import Unusable
 from dkronpy.config import Settings
 from dkronpy.history.contract import History
 from dkronpy.model.channel import Channel, Mail
+from dkronpy.model.channel_kinds import KINDS
 from dkronpy.model.job import Edit
 from dkronpy.model.notification import OWNER, Notification
-from dkronpy.notify import mail, package, services, webhook
 from dkronpy.notify.facts import Gatherer
 from dkronpy.notify.http import NotSent
-from dkronpy.notify.webhook import payload
+from dkronpy.notify.kinds import Letter, courier_of
+from dkronpy.notify.mail import addresses
 from dkronpy.notify.writing import write
 
 log = logging.getLogger(__name__)
@@ -43,7 +44,7 @@ class Messenger:
         self._gatherer = Gatherer(mirror, history, edits)
         self._channel = channel
         self._now = now
-        self._mailer = mail.Mailer()
+        self._couriers = {kind: courier_of(kind)() for kind in KINDS}
 
     async def attempt(self, id: str, notification: Notification) -> str:
         """Send a message, and return why it could not be sent; an empty text if it was."""
@@ -64,21 +65,11 @@ class Messenger:
         receivers can recognise a repetition. Raises NotSent."""
         settings, now = self._settings(), self._now()
         if notification.channel == OWNER:
-            channel = Channel(mail=Mail(tuple(mail.addresses(notification.address))))
+            channel = Channel(mail=Mail(tuple(addresses(notification.address))))
         else:
             try:
                 channel = self._channel(notification.channel)
             except Unusable as error:
                 raise NotSent(str(error)) from None
         facts = await self._gatherer.gather(notification, now, settings.public_url)
-        message = write(facts)
-        if channel.mail is not None:
-            server, sender = mail.server_of(channel.mail, settings), mail.sender_of(channel.mail, settings)
-            composed = mail.compose(id, notification, message, sender, channel.mail.to, now)
-            await self._mailer.send(id, composed, server, channel.mail.to)
-        elif channel.webhook is not None:
-            await webhook.call(channel.webhook, id, payload(id, facts, message))
-        elif channel.notifier:
-            await package.send(channel, payload(id, facts, message))
-        else:
-            await services.send(channel.apprise, message)
+        await self._couriers[channel.kind].deliver(channel, Letter(id, facts, write(facts)), settings)

@@ -210,7 +210,7 @@ async def test_a_channel_says_what_it_lacks(node: ApiNode, api: TestClient, monk
     assert "mail-host" in (await put(api, "ops", 201, mail="ops@example.com"))["fault"]
     node.settings = node.settings.model_copy(update={"mail_host": "smtp.example.com"})
     assert (await put(api, "ops", mail="ops@example.com"))["fault"] == ""
-    monkeypatch.setattr("dkronpy.api.channels.find_spec", lambda _: None)
+    monkeypatch.setattr("dkronpy.notify.kinds.apprise.find_spec", lambda _: None)
     assert "pip install" in (await put(api, "chat", 201, apprise="ntfy://topic"))["fault"]
     (fault,) = channel_faults(node.mirror, node.channels, node.settings)
     assert fault.startswith("channel chat can't send: ")

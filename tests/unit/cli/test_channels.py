@@ -118,6 +118,14 @@ def test_options_of_another_kind_are_rejected(dkron: Dkron, server: FakeServer) 
     assert not server.seen("PUT")
 
 
+def test_a_kind_of_a_newer_server_is_shown(dkron: Dkron, server: FakeServer) -> None:
+    server.on("GET", "/v1/channels/ops", HOOK | {"type": "pigeon", "target": "the loft", "webhook": None})
+    assert (
+        "Type            pigeon\nTarget          the loft\n"
+        in dkron("channel", "show", "ops", "--format", "pretty").out
+    )
+
+
 def test_what_a_channel_lacks_is_said_at_once(dkron: Dkron, server: FakeServer) -> None:
     server.on("PUT", "/v1/channels/ops", CHANNEL | {"fault": "there is no mail server"})
     result = dkron("channel", "set", "ops", "--mail", "a@b")

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+from runpy import run_path
 from typing import Any
 
 import pytest
 
-from dkronpy.model.channel import Channel
-from dkronpy.model.channel_secrets import join_secrets, omitted, split_secrets, with_secrets
+from dkronpy.model.channel import Channel, record_in
+from dkronpy.model.channel_kinds import KINDS
+from dkronpy.model.channel_secrets import join_secrets, omitted, split_secrets, with_secrets, without_secrets
 from dkronpy.model.fields import SpecError, validated
+from dkronpy.notify.kinds import Courier, courier_of
 
 MAIL = {"to": ["ops@example.com"], "host": "smtp.example.com", "password": "T0KEN"}
 HOOK = {"url": "https://u:T0KEN@hooks.example.com:8443/T0KEN?a=T0KEN", "headers": {"Authorization": "T0KEN"}}
@@ -34,16 +38,30 @@ def test_secrets_can_be_split_off_and_joined(fields: dict[str, Any], target: str
 @pytest.mark.parametrize(("fields", "_target"), CHANNELS)
 def test_omitted_secrets_are_kept(fields: dict[str, Any], _target: str) -> None:
     channel = validated(Channel, fields)
-    public, secrets = split_secrets(channel)
-    written = public.document()
-    del written["apprise"]
-    for kind, secret in (("mail", "password"), ("webhook", "url"), ("webhook", "headers")):
-        if written[kind]:
-            written[kind] = {key: value for key, value in written[kind].items() if key != secret}
+    _, secrets = split_secrets(channel)
+    written = without_secrets(channel.document())
+    assert "T0KEN" not in str(written)
     assert set(omitted(written, secrets)) == set(secrets)
     assert validated(Channel, with_secrets(written, secrets)) == channel
     other = {"webhook": None, "mail": None, "apprise": "ntfy://topic"}
     assert not omitted(other, secrets)
+
+
+@pytest.mark.parametrize("name", KINDS)
+def test_a_kind_declares_all_its_fields_and_has_a_courier(name: str) -> None:
+    """A field that is not declared can't be secret."""
+    record, paths = record_in(name), [entered.path for entered in KINDS[name].inputs]
+    if record is None:
+        assert paths[0] == name
+        assert set(paths) <= set(Channel.__struct_fields__)
+    else:
+        assert sorted(paths) == sorted(f"{name}.{field}" for field in record.__struct_fields__)
+    assert issubclass(courier_of(name), Courier)
+
+
+def test_the_dashboard_has_the_kinds() -> None:
+    script = run_path(str(Path(__file__).parents[3] / ".ci" / "channel_form.py"))
+    assert script["MODULE"].read_text() == script["module"](), "run `python .ci/channel_form.py`"
 
 
 @pytest.mark.parametrize("host", ["localhost", "smtp.example.com", "10.0.0.1", "::1", "fe80::1"])

@@ -14,8 +14,7 @@ from dkronpy.model.notification import Notification, Outage, Problem, Subject
 from dkronpy.notify.facts import Facts, JobChange, JobFacts, Success
 from dkronpy.notify.mail import compose
 from dkronpy.notify.message import as_html
-from dkronpy.notify.webhook import payload
-from dkronpy.notify.writing import write
+from dkronpy.notify.writing import payload, write
 from tests.support.notifying import NOW
 
 TIMES = (0, 1, NOW - 10**15, NOW - 10**9, NOW, NOW + 10**12, 2**63 - 1)

@@ -3,6 +3,7 @@ import { html, useRef, useState } from '../../lib.js';
 import { ask, get } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { go, href } from '../../core/router.js';
+import { KINDS } from '../../parts/channel-kinds.js';
 import { attempt, confirm } from '../../parts/dialog.js';
 import { Card, Failure, Heading } from '../../parts/page.js';
 import { Blackouts } from './exclusions.js';
@@ -13,12 +14,10 @@ import { Options } from './options.js';
 import { Rows } from './rows.js';
 import { Secret } from './secret.js';
 
-const KINDS = { mail: 'Mail', webhook: 'Web hook', apprise: 'Slack, Teams, ntfy and others', notifier: 'A notifier of a package' };
-const NEW = { mail: { to: [] }, webhook: { url: '', method: 'POST', body: '' }, apprise: undefined, notifier: undefined };
-const BLANK = { name: '', description: '', cluster: false, rules: [], quiet: [], limit: 20, ...NEW, webhook: null };
+const BLANK = { name: '', description: '', cluster: false, rules: [], quiet: [], limit: 20, mail: {} };
 const RULE = { jobs: [], tags: {}, metadata: {}, groups: [], owner: '' };
 const NONE = {};
-const ENCRYPTION = { auto: 'automatic', starttls: 'STARTTLS', tls: 'TLS', none: 'none' };
+const HINTS = { items: 'One per line.', pairs: 'NAME=value, one per line.' };
 
 /** The fields that the server adds. */
 const TOLD = ['type', 'target', 'secrets', 'fault', 'updated_at', 'updated_by'];
@@ -45,17 +44,20 @@ function Form({ name, channel }) {
   const [kind, setKind] = useState(channel.type);
   const { busy, save } = useSaving(form);
   const notifiers = useLoad((signal) => get('notifiers', {}, { signal }), []).data ?? [];
-  const kinds = Object.entries(KINDS).filter(([one]) => one !== 'notifier' || notifiers.length || kind === one);
+  const kinds = Object.entries(KINDS).filter(([one, { inputs }]) => inputs[0].type !== 'notifier' || notifiers.length || kind === one);
+  const { inputs = [] } = KINDS[kind] ?? {};
   const kept = useRef({}); // what was entered for the other kinds
   const turn = (other) => {
-    kept.current[kind] = { [kind]: draft[kind], notifier_config: draft.notifier_config };
-    form.changeAll({ ...draft, [kind]: undefined, notifier_config: undefined, ...(kept.current[other] ?? { [other]: NEW[other] }) });
+    const own = inputs.map(({ path }) => path.split('.')[0]);
+    const empty = KINDS[other].inputs[0].path === other ? {} : { [other]: {} };
+    kept.current[kind] = Object.fromEntries(own.map((field) => [field, draft[field]]));
+    form.changeAll({ ...draft, ...Object.fromEntries(own.map((field) => [field, undefined])), ...(kept.current[other] ?? empty) });
     setKind(other);
   };
-  const has = (secret) => channel.type === kind && channel.secrets.includes(secret);
+  const has = (secret) => channel.type === kind && (draft.notifier ?? '') === (channel.notifier ?? '') && channel.secrets.includes(secret);
   const submit = (event) => {
     event.preventDefault();
-    if (kind === 'apprise' && !draft.apprise && !has('apprise')) form.refuse([{ field: 'apprise', message: 'is missing: write the URL of a service' }]);
+    if (!draft[kind] && !has(kind)) form.refuse([{ field: kind, message: 'is missing' }]);
     else save(() => put('channels', !name, draft).then(() => ['notifications']));
   };
   const remove = async () => {
@@ -73,14 +75,10 @@ function Form({ name, channel }) {
       </div><//>
       <${Card} title="Sends to">
         <fieldset class="modes"><legend class="unseen">Sends to</legend>
-          ${kinds.map(([one, title]) => html`<label key=${one} class="mode"><input type="radio" name="kind" value=${one}
-            checked=${kind === one} onChange=${() => turn(one)} /><span>${title}</span></label>`)}</fieldset>
+          ${kinds.map(([one, { offer }]) => html`<label key=${one} class="mode"><input type="radio" name="kind" value=${one}
+            checked=${kind === one} onChange=${() => turn(one)} /><span>${offer}</span></label>`)}</fieldset>
         <div class="fields">
-          ${kind === 'mail' && html`<${Mail} form=${form} has=${has} />`}
-          ${kind === 'webhook' && html`<${Webhook} form=${form} has=${has} />`}
-          ${kind === 'apprise' && html`<${Secret} form=${form} path="apprise" label="URL" set=${has('apprise')} required=${true} wide=${true}
-            help="As Apprise writes it, such as slack://TOKEN_A/TOKEN_B/TOKEN_C/#ops or ntfy://topic." />`}
-          ${kind === 'notifier' && html`<${Notifier} form=${form} has=${(path) => draft.notifier === channel.notifier && has(path)} notifiers=${notifiers} />`}
+          ${inputs.map((input, place) => html`<${Entered} key=${input.path} form=${form} input=${input} first=${place === 0} has=${has} notifiers=${notifiers} />`)}
         </div>
       <//>
       <${Card} title="Notified about">
@@ -107,34 +105,29 @@ function Form({ name, channel }) {
   </form>`;
 }
 
-function Mail({ form, has }) {
-  return html`
-    <${Field} form=${form} field=${{ path: 'mail.to', label: 'Receivers', kind: 'items', rows: 2, wide: true, required: true, help: 'Mail addresses, one per line.' }} />
-    <${Field} form=${form} field=${{ path: 'mail.host', label: 'Mail server', kind: 'text', empty: '', placeholder: 'that of the servers’ settings' }} />
-    <${Field} form=${form} field=${{ path: 'mail.port', label: 'Port', kind: 'number', help: '0: the usual port.' }} />
-    <${Field} form=${form} field=${{ path: 'mail.encryption', label: 'Encryption', kind: 'choice', choices: ENCRYPTION }} />
-    <${Field} form=${form} field=${{ path: 'mail.sender', label: 'Sender', kind: 'text', empty: '', placeholder: 'that of the servers’ settings' }} />
-    <${Field} form=${form} field=${{ path: 'mail.username', label: 'User', kind: 'text', empty: '' }} />
-    <${Secret} form=${form} path="mail.password" label="Password" set=${has('mail.password')} removed="" />`;
+/** One of a kind's inputs. The `first` says where messages go. */
+function Entered({ form, input, first, has, notifiers }) {
+  const { path, label, type, choices, secret } = input;
+  const chosen = notifiers.find(({ name }) => name === form.draft.notifier);
+  if (type === 'notifier') return html`<${Notifier} form=${form} chosen=${chosen} notifiers=${notifiers} />`;
+  if (type === 'options') return chosen && html`<${Options} form=${form} path=${path} options=${chosen.options} has=${has} />`;
+  const help = [input.help && `${input.help[0].toUpperCase()}${input.help.slice(1)}.`, HINTS[type]].filter(Boolean).join(' ');
+  if (secret) {
+    const removed = type === 'pairs' ? NONE : '';
+    return html`<${Secret} form=${form} path=${path} label=${label} help=${help} set=${has(path)} kind=${type === 'pairs' ? type : 'secret'}
+      required=${first} wide=${first} removed=${first ? undefined : removed} />`;
+  }
+  const size = { rows: type === 'lines' ? 4 : 2, wide: first || undefined };
+  return html`<${Field} form=${form} field=${{ path, label, help, kind: type === 'url' ? 'text' : type, choices, placeholder: input.default, required: first, ...size }} />`;
 }
 
-function Webhook({ form, has }) {
-  return html`
-    <${Secret} form=${form} path="webhook.url" label="URL" set=${has('webhook.url')} required=${true} wide=${true} help="Only its server is shown after saving." />
-    <${Field} form=${form} field=${{ path: 'webhook.method', label: 'Method', kind: 'text' }} />
-    <${Secret} form=${form} path="webhook.headers" label="Headers" set=${has('webhook.headers')} kind="pairs" removed=${NONE} help="NAME=value, one per line." />
-    <${Field} form=${form} field=${{ path: 'webhook.body', label: 'Body', kind: 'lines', empty: '', help: 'A template. Empty: a JSON object with everything that the message says.' }} />`;
-}
-
-function Notifier({ form, has, notifiers }) {
+function Notifier({ form, chosen, notifiers }) {
   const { draft } = form;
-  const chosen = notifiers.find(({ name }) => name === draft.notifier);
   const choices = { '': 'choose…', ...Object.fromEntries(notifiers.map(({ name }) => [name, name])) };
   return html`
     <${Field} form=${form} field=${{ path: 'notifier', label: 'Notifier', kind: 'choice', choices, shown: draft.notifier ?? '', required: true, wide: true, help: chosen?.description,
       write: (notifier) => form.changeAll({ ...draft, notifier, notifier_config: undefined }) }} />
-    ${draft.notifier && !chosen && html`<p class="field wide tone-warn" role="status">This server has no notifier ${draft.notifier}: install its package on every server.</p>`}
-    ${chosen && html`<${Options} form=${form} path="notifier_config" options=${chosen.options} has=${has} />`}`;
+    ${draft.notifier && !chosen && html`<p class="field wide tone-warn" role="status">This server has no notifier ${draft.notifier}: install its package on every server.</p>`}`;
 }
 
 function Rule({ form, path }) {

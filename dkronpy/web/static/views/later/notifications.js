@@ -7,6 +7,7 @@ import { useLoad, useThrottled } from '../../core/load.js';
 import { limitsOf, period } from '../../core/period.js';
 import { href, route, setQuery } from '../../core/router.js';
 import { relative, show } from '../../core/time.js';
+import { KINDS } from '../../parts/channel-kinds.js';
 import { attempt } from '../../parts/dialog.js';
 import { Choice } from '../../parts/filters.js';
 import { Icon } from '../../parts/icons.js';
@@ -14,7 +15,6 @@ import { Delay, Delivery, receiver } from '../../parts/notifications.js';
 import { Card, Empty, Failure, Heading } from '../../parts/page.js';
 import { PeriodFilter } from '../../parts/period.js';
 
-const KINDS = { mail: 'Mail', webhook: 'Web hook', apprise: 'Apprise', notifier: 'Notifier' };
 const FIRST = 50;
 const ALL = 500;
 const NAMED = 6;
@@ -55,7 +55,7 @@ function Channels({ channels }) {
     <thead><tr><th scope="col">Name</th><th scope="col">Sends to</th><th scope="col">Notified about</th><th scope="col"><span class="unseen">Actions</span></th></tr></thead>
     <tbody>${channels.map((channel) => html`<tr key=${channel.name}>
       <td class="first"><span class="name">${channel.name}</span>${channel.description && html`<div class="muted small path">${channel.description}</div>`}</td>
-      <td class="wide path">${KINDS[channel.type] ?? channel.type} <span class="muted">${channel.target}</span>
+      <td class="wide path">${KINDS[channel.type]?.title ?? channel.type} <span class="muted">${channel.target}</span>
         ${channel.fault && html`<div class="small tone-bad">${channel.fault}</div>`}</td>
       <td class="wide"><${Scope} channel=${channel} /></td>
       <td>${may('edit-all') && html`<${Actions} name=${channel.name} />`}</td>

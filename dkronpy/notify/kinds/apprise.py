@@ -5,11 +5,14 @@ from __future__ import annotations
 import asyncio
 import logging
 from concurrent.futures import ThreadPoolExecutor
+from importlib.util import find_spec
 from typing import Final
 
+from dkronpy.config import Settings
+from dkronpy.model.channel import Channel
 from dkronpy.notify.http import NotSent, quoted
-from dkronpy.notify.message import Message, Tone, body_text
-from dkronpy.notify.webhook import harmless
+from dkronpy.notify.kinds import Courier, Letter
+from dkronpy.notify.message import Message, Tone, body_text, harmless
 
 _LOG: Final = logging.getLogger("apprise")
 _LOG.addHandler(logging.NullHandler())
@@ -17,17 +20,28 @@ TIMEOUT: Final = 35.0
 """Seconds until a service must have taken a message."""
 
 
-async def send(url: str, message: Message) -> None:
-    """Send a message as plain text. Raises NotSent."""
-    # It has a thread of its own, so that a slow service doesn't take one from others.
-    executor = ThreadPoolExecutor(1, "apprise")
-    try:
-        async with asyncio.timeout(TIMEOUT):
-            await asyncio.get_running_loop().run_in_executor(executor, _send, url, message)
-    except TimeoutError:
-        raise NotSent(f"{_service(url)} did not take the message within {TIMEOUT:.0f} seconds") from None
-    finally:
-        executor.shutdown(wait=False)
+class AppriseCourier(Courier):
+    async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
+        """Send the message as plain text."""
+        url = channel.apprise
+        # It has a thread of its own, so that a slow service doesn't take one from others.
+        executor = ThreadPoolExecutor(1, "apprise")
+        try:
+            async with asyncio.timeout(TIMEOUT):
+                await asyncio.get_running_loop().run_in_executor(executor, _send, url, letter.message)
+        except TimeoutError:
+            raise NotSent(f"{_service(url)} did not take the message within {TIMEOUT:.0f} seconds") from None
+        finally:
+            executor.shutdown(wait=False)
+
+    @staticmethod
+    def fault(channel: Channel, settings: Settings) -> str:
+        if channel.apprise and find_spec("apprise") is None:
+            return "Apprise is not installed on this server: pip install 'dkronpy[apprise]'"
+        return ""
+
+
+COURIER: Final = AppriseCourier
 
 
 def _service(url: str) -> str:
@@ -58,12 +72,12 @@ def _send(url: str, message: Message) -> None:
     if not services.add(url):
         raise NotSent(f"{_service(url)} can't be used: check the URL with https://appriseit.com/services")
     good = message.tone is Tone.GOOD
-    found = services.notify(
+    result = services.notify(
         title=harmless(message.title),
         body=harmless(body_text(message).strip()),
         body_format=apprise.NotifyFormat.TEXT,
         notify_type=apprise.NotifyType.SUCCESS if good else apprise.NotifyType.FAILURE,
     )
-    if not found:
-        why = "; ".join(entry.message for entry in found.logs())
+    if not result:
+        why = "; ".join(entry.message for entry in result.logs())
         raise NotSent(f"{_service(url)} did not take the message{quoted(why, [url.partition('://')[2]])}")

@@ -1,0 +1,38 @@
+"""Writes the kinds of channels for the dashboard, from dkronpy/model/channel_kinds.py.
+
+python .ci/channel_form.py
+"""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+from dkronpy.model.channel_kinds import KINDS, ChannelInput
+
+MODULE = Path(__file__).parent.parent / "dkronpy" / "web" / "static" / "parts" / "channel-kinds.js"
+
+
+def module() -> str:
+    lines = [
+        "// The kinds of channels and their inputs. Written by .ci/channel_form.py: don't edit.",
+        "export const KINDS = {",
+    ]
+    for name, kind in KINDS.items():
+        lines.append(f"  {name}: {{ title: {_js(kind.title)}, offer: {_js(kind.offer or kind.title)}, inputs: [")
+        lines += [f"    {_input(entered)}," for entered in kind.inputs]
+        lines.append("  ] },")
+    return "\n".join([*lines, "};\n"])
+
+
+def _input(entered: ChannelInput) -> str:
+    return _js({key: value for key, value in entered._asdict().items() if value and key not in ("flag", "metavar")})
+
+
+def _js(value: object) -> str:
+    """Return a value as JavaScript, with the dashboard's apostrophes."""
+    return json.dumps(value, ensure_ascii=False).replace("'", "’")
+
+
+if __name__ == "__main__":
+    MODULE.write_text(module())

@@ -1,0 +1,49 @@
+"""Delivers messages. Each kind in `model/channel_kinds.py` has a module here, whose `COURIER` is its courier."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from functools import cache
+from importlib import import_module
+from typing import Any, NamedTuple
+
+from dkronpy.config import Settings
+from dkronpy.model.channel import Channel
+from dkronpy.notify.facts import Facts
+from dkronpy.notify.message import Message
+from dkronpy.notify.writing import payload
+
+
+class Letter(NamedTuple):
+    """What is delivered. The id is the same in each attempt, so that receivers can recognise a repetition."""
+
+    id: str
+    facts: Facts
+    message: Message
+
+    def as_json(self) -> dict[str, Any]:
+        """Return everything that it says, for programs."""
+        return payload(self.id, self.facts, self.message)
+
+
+class Courier(ABC):
+    """Delivers to the channels of one kind. One object makes all attempts of a server."""
+
+    @abstractmethod
+    async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
+        """Deliver a letter to a channel, which has its secrets. Raises NotSent."""
+
+    @staticmethod
+    def fault(channel: Channel, settings: Settings) -> str:
+        """Return why this server can't deliver to a channel, which lacks its secrets, and the fix; "" if nothing speaks
+        against it. Sends nothing."""
+        return ""
+
+    @staticmethod  # noqa: B027 -- most kinds have nothing to check
+    def check(channel: Channel, sample: Letter) -> None:
+        """Raise SpecError if a channel that is about to be stored could never take such a letter. Sends nothing."""
+
+
+@cache
+def courier_of(kind: str) -> type[Courier]:
+    return import_module(f"{__name__}.{kind}").COURIER
