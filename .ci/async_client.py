@@ -19,6 +19,8 @@ NAMES = {
     "__enter__": "__aenter__",
     "__exit__": "__aexit__",
 }
+MODULES = {"AsyncTransport": "dkronpy.client.aio_transport"}
+"""New names that come from another module than the old ones."""
 PLAIN = {"__init__", "stale_since", "url"}
 """Methods that ask nothing of the server."""
 
@@ -84,9 +86,10 @@ class Rewrite(ast.NodeTransformer):
             return ast.Subscript(node.value, ast.Tuple([node.slice], ast.Load()), node.ctx)
         return node
 
-    def visit_ImportFrom(self, node: ast.ImportFrom) -> ast.AST:
-        module = {"dkronpy.client.transport": "dkronpy.client.aio_transport"}.get(node.module or "", node.module)
-        return ast.ImportFrom(module, [ast.alias(NAMES.get(a.name, a.name), a.asname) for a in node.names], node.level)
+    def visit_ImportFrom(self, node: ast.ImportFrom) -> list[ast.AST]:
+        """Import each name by itself. Ruff joins those of one module again."""
+        names = [ast.alias(NAMES.get(alias.name, alias.name), alias.asname) for alias in node.names]
+        return [ast.ImportFrom(MODULES.get(alias.name, node.module), [alias], node.level) for alias in names]
 
 
 def generated() -> str:
