@@ -4427,7 +4427,7 @@ components:
       required: [id, job_name, started_at, finished_at, success, node_name, group, run_id, attempt, state, fire_time, decided_at, not_before,
         waited_for, reason, trigger, trigger_type, trigger_description, trigger_data, triggered_by, triggered_at, exit_code, error, ended_by,
         epoch, output_size, output_sha256, cpu_seconds, max_memory, return_data, check, last_fire_time, count, replaced, env, concurrency_group,
-        parents, delay_seconds, external_id]
+        parents, delay_seconds, external_id, earlier_run_id]
       properties:
         id: {type: string}
         job_name: {type: string}
@@ -4486,6 +4486,7 @@ components:
         delay_seconds: {type: number, nullable: true, description: 'How long after `fire_time` the run started. Null before that, for retries
             and for backfills.'}
         external_id: {type: string, description: The id that the run has in the system that ran it; empty if it ran here.}
+        earlier_run_id: {type: string, description: The `run_id` of the earlier run that is or was in its way; else empty.}
         last_line: {type: string, description: 'The last line of the output without colours, at most 300 characters. Only in lists with
             `last_line`.'}
         recovered: {type: boolean, description: 'For an execution that did not succeed: whether its job has worked since.'}

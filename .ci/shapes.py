@@ -88,12 +88,14 @@ def channel_schemas() -> dict[str, Any]:
     """Return the schemas of openapi.yaml that describe channels. Answers lack the secrets, and those that were stored
     can be omitted when a channel is written."""
     fields, shown = _schema(Channel, answer=False)["properties"], _schema(Channel, answer=True)["properties"]
-    del fields["webhook"]["required"]
     for secret in SECRETS:
         kind, _, field = secret.partition(".")
         if field:
             del shown[kind]["properties"][field]
             shown[kind]["required"].remove(field)
+            fields[kind]["required"] = [name for name in fields[kind].get("required", ()) if name != field]
+            if not fields[kind]["required"]:
+                del fields[kind]["required"]
         else:
             del shown[kind]
     properties = {

@@ -33,7 +33,7 @@ _ANSWERED: Final = frozenset(("built_in", "updated_at", "updated_by"))
 class RoleRoutes:
     def __init__(self, context: Context) -> None:
         self._mirror = context.services.mirror
-        self._roles = context.services.roles
+        self._roles = context.services.catalog.roles
 
     def routes(self) -> list[web.RouteDef]:
         return [
@@ -142,7 +142,7 @@ class NewTokenShape(TokenShape, frozen=True):
 class TokenRoutes:
     def __init__(self, context: Context) -> None:
         self._mirror = context.services.mirror
-        self._tokens = context.services.tokens
+        self._tokens = context.services.catalog.tokens
         self._now = context.services.now
 
     def routes(self) -> list[web.RouteDef]:
@@ -214,7 +214,7 @@ class SessionShape(msgspec.Struct, frozen=True, rename={"used_from": "from"}):
 
 class SessionRoutes:
     def __init__(self, context: Context, callers: Callers) -> None:
-        self._sessions = context.services.sessions
+        self._sessions = context.services.catalog.sessions
         self._callers = callers
 
     def routes(self) -> list[web.RouteDef]:

@@ -184,7 +184,7 @@ class ChangeRoutes:
     async def get(self, request: web.Request) -> web.Response:
         """Return the changes, newest first. Those of a deleted job remain available until the leader deletes them."""
         name = request.match_info["job"]
-        edits = self._context.visibility(request).edits(await self._context.services.jobs.edits(name))
+        edits = self._context.visibility(request).edits(await self._context.services.catalog.jobs.edits(name))
         if not edits:
             raise no_job(name)
         return answer(request, changes(edits))

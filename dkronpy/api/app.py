@@ -65,7 +65,7 @@ def build(services: Services, job_json: JobJson) -> web.Application:
     shuts down. Turn the access log of the aiohttp runner off: paths of signed links are secrets."""
     gate, callers = Gate(services.settings), Callers(services)
     streams = Streams(lambda request: _still_admits(callers, services.mirror, request))
-    executions = ExecutionReader(services.mirror, services.history, services.feed)
+    executions = ExecutionReader(services.mirror, services.history, services.catalog.feed)
     context = Context(services, job_json, executions, streams, Visibilities(services.mirror))
     last_days = PerVisibility(
         lambda visibility: LastDay(services.mirror, services.history, executions.deleted_jobs, services.now, visibility)
@@ -154,7 +154,7 @@ def _middleware(gate: Gate, callers: Callers, services: Services) -> Middleware:
                 response = await handler(request)
             except EXPECTED as error:
                 response = problem(error).response()
-                note_refusal(services.acts, mirror, request, response.status)
+                note_refusal(services.catalog.auditor, mirror, request, response.status)
             except web.HTTPException as error:
                 response = gate.preflight(request) or await _unrouted(request, error)
             except web.RequestPayloadError as error:

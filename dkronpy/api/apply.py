@@ -90,7 +90,7 @@ class ApplyRoutes:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._mirror = context.services.mirror
-        self._jobs = context.services.jobs
+        self._jobs = context.services.catalog.jobs
         self._now = context.services.now
 
     def routes(self) -> list[web.RouteDef]:

@@ -139,7 +139,7 @@ class BackfillRoutes:
     @needs(Need.RUN)
     async def ask(self, request: web.Request) -> web.Response:
         """Select the fires and store the backfill. With `dry_run`, only return the fires."""
-        job = self._context.held(name := request.match_info["job"])
+        job = self._context.job(name := request.match_info["job"])
         there, old = self._mirror.backfills.get(name), self._newest(job.value)
         now = self._services.now()
         spec, start, end = _parse({**await json_object(request), "timezone": job.value.timezone}, now)
@@ -169,7 +169,7 @@ class BackfillRoutes:
         )
         if spec.dry_run or not choice.fires:
             return answer(request, BackfillChoiceShape(fires, choice.left_out, None))
-        if not await self._services.backfills.put(wanted, job, there):
+        if not await self._services.catalog.backfills.put(wanted, job, there):
             raise Problem(409, f"job {name!r}, or its backfill, has changed in the meantime: try again")
         chosen = BackfillChoiceShape(fires, choice.left_out, self._shape(name, wanted))
         return answer(request, chosen, status=201, headers={"Location": request.path})
@@ -181,7 +181,7 @@ class BackfillRoutes:
         held = self._held(name)
         if progress_of(held.value, state_of(self._mirror, name)).ended:
             raise Problem(409, f"the backfill of job {name!r} has already ended")
-        cancelled = await self._services.backfills.cancel(name, by=by(request))
+        cancelled = await self._services.catalog.backfills.cancel(name, by=by(request))
         return answer(request, self._shape(name, cancelled or held.value))
 
     def _newest(self, job: Job) -> Versioned[Backfill] | None:
@@ -190,7 +190,7 @@ class BackfillRoutes:
         return None if found is None or found.value.since < job.created else found
 
     def _held(self, name: str) -> Versioned[Backfill]:
-        found = self._newest(self._context.held(name).value)
+        found = self._newest(self._context.job(name).value)
         if found is None:
             raise Problem(404, f"job {name!r} has had no backfill")
         return found
@@ -202,7 +202,7 @@ class BackfillRoutes:
         their fires, so the history is read beyond `end`."""
         cursor, state = self._mirror.cursor, state_of(self._mirror, job.name)
         past = Past(
-            edits=await self._services.jobs.edits(job.name),
+            edits=await self._services.catalog.jobs.edits(job.name),
             executions=await self._executions(job.name, start, None if later else end + SECOND),
             backfilled=before,
             exclusions=self._context.exclusions,

@@ -116,13 +116,13 @@ class CalendarRoutes:
         unknown = [FieldError(*each) for each in unknown_fields(Calendar, data, _ANSWERED)]
         review = CalendarReviewShape(events, unknown + warnings or UNSET)
         status = 200 if name in self._context.calendars else 201
-        await self._services.calendars.put(name, calendar, by=by(request))
+        await self._services.catalog.calendars.put(name, calendar, by=by(request))
         return answer(request, calendar_document(name, calendar) | msgspec.to_builtins(review), status=status)
 
     @needs(Need.EDIT_ALL)
     async def delete(self, request: web.Request) -> web.Response:
         name, calendar = self._held(request)
-        await self._services.calendars.put(name, None, by=by(request))
+        await self._services.catalog.calendars.put(name, None, by=by(request))
         return answer(request, calendar_document(name, calendar))
 
     def _held(self, request: web.Request) -> tuple[str, Calendar]:

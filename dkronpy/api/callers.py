@@ -38,8 +38,8 @@ class Callers:
     def __init__(self, services: Services) -> None:
         self._settings = services.settings
         self._mirror = services.mirror
-        self._sessions = services.sessions
-        self._tokens = services.tokens
+        self._sessions = services.catalog.sessions
+        self._tokens = services.catalog.tokens
         self._now = services.now
         self._accesses: dict[frozenset[str], Access] = {}
         """By the names of the roles."""

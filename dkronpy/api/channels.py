@@ -13,6 +13,7 @@ from dkronpy.api import answers
 from dkronpy.api.access import Visibility, by, needs
 from dkronpy.api.answers import answer
 from dkronpy.api.context import Context
+from dkronpy.api.nodes import plugin_shape
 from dkronpy.api.requests import json_object, name_in_path, present
 from dkronpy.api.shapes import time_or_null
 from dkronpy.catalog.channels import Channels
@@ -58,10 +59,10 @@ PATIENCE: Final = 25
 class ChannelRoutes:
     def __init__(self, context: Context) -> None:
         self._context = context
-        self._channels = context.services.channels
+        self._channels = context.services.catalog.channels
         self._mirror = context.services.mirror
         self._messenger = context.services.messenger
-        self._acts = context.services.acts
+        self._auditor = context.services.catalog.auditor
         self._now = context.services.now
         self._settings = context.services.settings
 
@@ -78,7 +79,7 @@ class ChannelRoutes:
     @needs(Need.SIGN_IN)
     async def notifiers(self, request: web.Request) -> web.Response:
         """Return the notifiers of packages that this server has."""
-        return answer(request, [notifier.shown() for _, notifier in sorted(NOTIFIERS.known.items())])
+        return answer(request, [plugin_shape(notifier) for _, notifier in sorted(NOTIFIERS.known.items())])
 
     @needs(Need.SIGN_IN)
     async def all(self, request: web.Request) -> web.Response:
@@ -114,7 +115,7 @@ class ChannelRoutes:
         reason if it can't be sent."""
         name, record = self._held(request)
         now = self._now()
-        self._acts.note(by(request), Action.TESTED, ObjectKind.CHANNEL, name)
+        self._auditor.note(by(request), Action.TESTED, ObjectKind.CHANNEL, name)
         try:
             async with asyncio.timeout(PATIENCE):
                 await self._messenger.send(f"test-{now}", _test_message(name, now, by(request)))

@@ -185,13 +185,13 @@ class ClusterRoutes:
     @needs(Need.ADMIN)
     async def drain(self, request: web.Request) -> web.Response:
         member = self._member(request)
-        await self._services.controls.drain(member.name, by=by(request))
+        await self._services.catalog.controls.drain(member.name, by=by(request))
         return answer(request, self._shape(member))
 
     @needs(Need.ADMIN)
     async def undrain(self, request: web.Request) -> web.Response:
         member = self._member(request)
-        await self._services.controls.undrain(member.name, by=by(request))
+        await self._services.catalog.controls.undrain(member.name, by=by(request))
         return answer(request, self._shape(member))
 
     def _member(self, request: web.Request) -> Member:
@@ -205,7 +205,7 @@ class ClusterRoutes:
     async def leave(self, request: web.Request) -> web.Response:
         """Leave the cluster, and return the remaining members."""
         name = self._services.settings().node_name
-        self._services.acts.note(by(request), Action.LEFT, ObjectKind.NODE, name)
+        self._services.catalog.auditor.note(by(request), Action.LEFT, ObjectKind.NODE, name)
         await self._cluster.leave()
         return answer(request, [self._shape(member) for member in self._cluster.members() if member.name != name])
 
@@ -219,11 +219,11 @@ class ClusterRoutes:
         reason = (await json_object(request)).get("reason") or ""
         if not isinstance(reason, str) or len(reason) > MAX_REASON:
             raise invalid(("reason", f"must be a string of at most {MAX_REASON} characters"))
-        return answer(request, pause_shape(await self._services.controls.pause(reason=reason, by=by(request))))
+        return answer(request, pause_shape(await self._services.catalog.controls.pause(reason=reason, by=by(request))))
 
     @needs(Need.ADMIN)
     async def unpause(self, request: web.Request) -> web.Response:
-        return answer(request, pause_shape(await self._services.controls.unpause(by=by(request))))
+        return answer(request, pause_shape(await self._services.catalog.controls.unpause(by=by(request))))
 
 
 # ---- /v1/keyring: list, install, use and remove gossip keys on all nodes at once.
@@ -253,9 +253,8 @@ class KeyReportShape(msgspec.Struct, frozen=True):
 class KeyringRoutes:
     def __init__(self, context: Context) -> None:
         self._cluster = context.services.cluster
-        self._channels = context.services.channels
-        self._acts = context.services.acts
-        self._secrets = context.services.secrets
+        self._catalog = context.services.catalog
+        self._auditor = context.services.catalog.auditor
 
     def routes(self) -> list[web.RouteDef]:
         return [
@@ -283,8 +282,7 @@ class KeyringRoutes:
     async def remove(self, request: web.Request) -> web.Response:
         """The store may still have secrets that only this key opens."""
         keyring = self._keyring()
-        await self._channels.seal_again()
-        await self._secrets.seal_again()
+        await self._catalog.seal_again()
         return await self._change(request, keyring.remove_key, Action.DELETED)
 
     def _keyring(self) -> Keyring:
@@ -307,7 +305,7 @@ class KeyringRoutes:
         return answer(request, _key_report(await change(key)))
 
     def _note(self, request: web.Request, action: Action) -> None:
-        self._acts.note(by(request), action, ObjectKind.KEYRING)
+        self._auditor.note(by(request), action, ObjectKind.KEYRING)
 
 
 def _key_report(report: KeyReport) -> KeyReportShape:
@@ -329,7 +327,7 @@ class ClusterSettingsShape(msgspec.Struct, frozen=True):
 class SettingsRoutes:
     def __init__(self, context: Context) -> None:
         self._mirror = context.services.mirror
-        self._controls = context.services.controls
+        self._controls = context.services.catalog.controls
 
     def routes(self) -> list[web.RouteDef]:
         return [web.get("/v1/settings", self.get), web.put("/v1/settings", self.put)]

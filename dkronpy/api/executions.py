@@ -120,7 +120,7 @@ class ExecutionRoutes:
     @needs(Need.VIEW)
     async def of_job(self, request: web.Request) -> web.Response:
         job = request.match_info["job"]
-        self._context.held(job)
+        self._context.job(job)
         return await self._list(request, job)
 
     @needs(Need.VIEW)
@@ -166,14 +166,14 @@ class ExecutionRoutes:
             raise Problem(409, f"the execution has already ended: {execution.state}")
         if execution.reported:
             raise Problem(409, f"the execution runs on {execution.node}, outside the cluster: end it there")
-        await self._context.services.requests.kill(execution.key, by=by(request))
+        await self._context.services.catalog.requests.kill(execution.key, by=by(request))
         return answer(request, execution_shape(execution, None))
 
     @needs(Need.EDIT)
     async def clear(self, request: web.Request) -> web.Response:
         """Delete the finished executions and reset the counters. Returns 202 if the leader has not done so yet."""
-        held = self._context.held(name := request.match_info["job"])
-        await self._context.services.requests.clear(name, by=by(request))
+        held = self._context.job(name := request.match_info["job"])
+        await self._context.services.catalog.requests.clear(name, by=by(request))
         status = 200
         try:
             async with asyncio.timeout(CLEAR_WAIT):

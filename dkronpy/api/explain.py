@@ -100,7 +100,7 @@ class ExplainRoutes:
     async def explain(self, request: web.Request) -> web.Response:
         """Explain what happens in the second of `at`, or with `minute` anywhere in its minute. The default is the job's
         next fire."""
-        held = self._context.held(request.match_info["job"])
+        held = self._context.job(request.match_info["job"])
         now = self._services.now()
         at = time(request, "at", None)
         if at is None:
@@ -109,7 +109,7 @@ class ExplainRoutes:
         show = clock_in(_timezone(request) or held.value.timezone, now)
         name = held.value.name
         visibility = self._context.visibility(request)
-        edits = visibility.edits(await self._services.jobs.edits(name))
+        edits = visibility.edits(await self._services.catalog.jobs.edits(name))
         found = await self._moments.at(name, edits, at, SECOND)
         if switch(request, "minute") and found.fire is None and not found.executions:
             found = await self._moments.at(name, edits, at, MINUTE)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Sequence
 from enum import StrEnum
 from typing import Final, NamedTuple
@@ -12,7 +11,7 @@ from dkronpy.api.graph import follows
 from dkronpy.api.schedules import description
 from dkronpy.model.dependency import Dependency
 from dkronpy.model.execution import Execution, ParentRun, Reason, State, Trigger
-from dkronpy.model.explanation import EARLIER, NEWER, VERBS, advice, why
+from dkronpy.model.explanation import VERBS, advice, why
 from dkronpy.model.job import Edit, Job
 from dkronpy.model.records import Pause
 from dkronpy.model.units import SECOND, format_duration
@@ -110,12 +109,7 @@ def of_run(executions: Sequence[Execution], job: Job | None, pause: Pause | None
 def _because(record: Execution, job: Job | None, show: Clock) -> str:
     """Return why a run waits or did not take place. Records name other runs by their numbers; people know their
     times."""
-    words = why(record)
-    if other := re.search(r"\brun (\d{10,19})\b", record.error):
-        other_run = f"the run of {show(int(other[1]))}"
-        if "ahead of it in the queue" in record.error:
-            return f"{other_run} comes first" if record.waits else f"{other_run} was already waiting"
-        words = words.replace(EARLIER, other_run).replace(NEWER, other_run)
+    words = why(record, lambda group: f"the run of {show(group)}")
     if record.reason == Reason.CANCELLED and record.ended_by:
         return f"{person(record.ended_by)} cancelled it while it waited"
     if job is None:

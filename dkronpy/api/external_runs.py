@@ -35,8 +35,8 @@ class RecordedShape(msgspec.Struct, frozen=True):
 
 class RecordRoutes:
     def __init__(self, context: Context) -> None:
-        self._records = context.services.records
-        self._acts = context.services.acts
+        self._records = context.services.catalog.external_runs
+        self._auditor = context.services.catalog.auditor
 
     def routes(self) -> list[web.RouteDef]:
         return [
@@ -50,7 +50,7 @@ class RecordRoutes:
         name, id = _named(request)
         spec = validated(RunSpec, await json_object(request))
         key = await self._records.put(name, id, spec, by=by(request))
-        self._acts.note(by(request), Action.REPORTED, ObjectKind.RUN, name)
+        self._auditor.note(by(request), Action.REPORTED, ObjectKind.RUN, name)
         return _stored(request, key)
 
     @needs(Need.RUN)
@@ -100,8 +100,8 @@ class PingUrlShape(msgspec.Struct, frozen=True):
 
 class PingRoutes:
     def __init__(self, context: Context) -> None:
-        self._pings = context.services.pings
-        self._acts = context.services.acts
+        self._pings = context.services.catalog.pings
+        self._auditor = context.services.catalog.auditor
         self._settings = context.services.settings
 
     def routes(self) -> list[web.RouteDef]:
@@ -118,7 +118,7 @@ class PingRoutes:
     async def get(self, request: web.Request) -> web.Response:
         """Return the job's ping URL. The first request creates it."""
         response = await self._url(request, renew=False)
-        self._acts.note(by(request), Action.READ, ObjectKind.PING, request.match_info["job"])
+        self._auditor.note(by(request), Action.READ, ObjectKind.PING, request.match_info["job"])
         return response
 
     @needs(Need.EDIT)

@@ -80,7 +80,7 @@ class GraphRoutes:
     async def around(self, request: web.Request) -> web.Response:
         """Return the job with all its direct and indirect parents and dependents."""
         name = request.match_info["job"]
-        self._context.held(name)
+        self._context.job(name)
         visibility = self._context.visibility(request)
         jobs = visibility.jobs
         above = _reached(name, lambda job: jobs[job].value.parents if job in jobs else ())

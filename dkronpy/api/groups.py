@@ -60,7 +60,7 @@ class GroupRoutes:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._mirror = context.services.mirror
-        self._groups = context.services.groups
+        self._groups = context.services.catalog.groups
 
     def routes(self) -> list[web.RouteDef]:
         return [

@@ -93,7 +93,7 @@ class HistoryRoutes:
     @needs(Need.VIEW)
     async def of_job(self, request: web.Request) -> web.Response:
         """Return the job's latest executions as columns, newest first."""
-        name = self._context.held(request.match_info["job"]).value.name
+        name = self._context.job(request.match_info["job"]).value.name
         limit = integer(request, "limit", 2000, least=1, most=MAX_RUNS)
         found, complete = await self._executions.newest(Query(job=name), limit)
         response = answer(request, _columns(found, more=not complete))

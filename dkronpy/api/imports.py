@@ -39,7 +39,7 @@ LEADER_WAIT: Final = 5.0
 class RestoreRoutes:
     def __init__(self, context: Context) -> None:
         self._mirror = context.services.mirror
-        self._jobs = context.services.jobs
+        self._jobs = context.services.catalog.jobs
 
     def routes(self) -> list[web.RouteDef]:
         return [web.post("/v1/restore", self.restore)]
@@ -154,9 +154,9 @@ class ImportRoutes:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._mirror = context.services.mirror
-        self._requests = context.services.requests
+        self._requests = context.services.catalog.requests
         self._history = context.services.history
-        self._acts = context.services.acts
+        self._auditor = context.services.catalog.auditor
         self._now = context.services.now
 
     def routes(self) -> list[web.RouteDef]:
@@ -167,13 +167,13 @@ class ImportRoutes:
         """Check all executions, then write them. Writing them again changes nothing. With `count`, the job's counters
         and figures then include them."""
         name = request.match_info["job"]
-        job = self._context.held(name).value
+        job = self._context.job(name).value
         writable(request, job, job)
         if name in self._mirror.clears or deleted_until(self._mirror, name) is not None:
             raise Problem(409, f"the history of job {name!r} is being deleted: try again", headers={"Retry-After": "1"})
         executions, chunks = self._checked(decode(await read_body(request.clone(client_max_size=MAX_IMPORT))), name)
         await self._history.write(executions, chunks)
-        self._acts.note(by(request), Action.IMPORTED, ObjectKind.RUN, name)
+        self._auditor.note(by(request), Action.IMPORTED, ObjectKind.RUN, name)
         if present(request, "count"):
             try:
                 async with asyncio.timeout(COUNT_WAIT):

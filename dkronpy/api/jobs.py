@@ -37,7 +37,7 @@ class JobRoutes:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._mirror = context.services.mirror
-        self._jobs = context.services.jobs
+        self._jobs = context.services.catalog.jobs
         self._job_json = context.job_json
         self._now = context.services.now
 
@@ -57,7 +57,7 @@ class JobRoutes:
 
     @needs(Need.VIEW)
     async def get(self, request: web.Request) -> web.Response:
-        held = self._context.held(request.match_info["job"])
+        held = self._context.job(request.match_info["job"])
         return answer_bytes(request, self._context.job_body(request, held), headers={"ETag": etag(held.revision)})
 
     @needs(Need.VIEW)
@@ -101,7 +101,7 @@ class JobRoutes:
                 return await self._put(request, data, status=201)
             name = named
         _same_name(data, name)
-        expect = expected_revision(request, self._context.held(name).revision)
+        expect = expected_revision(request, self._context.job(name).revision)
         written = await self._jobs.change(
             name,
             lambda job: writable(request, job, self._checked(request, merged(job, data), job)),
@@ -113,7 +113,7 @@ class JobRoutes:
 
     @needs(Need.EDIT)
     async def delete(self, request: web.Request) -> web.Response:
-        held = self._context.held(name := request.match_info["job"])
+        held = self._context.job(name := request.match_info["job"])
         body = self._context.job_body(request, held)
         expect = expected_revision(request, held.revision)
         sees = self._context.visibility(request).sees
@@ -123,7 +123,7 @@ class JobRoutes:
     @needs(Need.EDIT)
     async def toggle(self, request: web.Request) -> web.Response:
         name = request.match_info["job"]
-        expect = expected_revision(request, self._context.held(name).revision)
+        expect = expected_revision(request, self._context.job(name).revision)
         written = await self._jobs.change(
             name, lambda job: writable(request, job, _toggled(job)), by=by(request), expect=expect
         )
@@ -133,7 +133,7 @@ class JobRoutes:
     async def run(self, request: web.Request) -> web.Response:
         """Store a trigger and return at once. The body may contain the time, parameters and environment of the run."""
         name = request.match_info["job"]
-        held = self._context.held(name)
+        held = self._context.job(name)
         data = await json_object(request)
         spec = parse_trigger(with_offsets({**data, "timezone": held.value.timezone}))
         who, usable = by(request), self._context.usable_secrets(request)
@@ -142,7 +142,7 @@ class JobRoutes:
             check_environment(request, job, spec.env)
             return to_trigger(spec, job.parameters, now=now, by=who, usable=usable)
 
-        group = await self._context.services.requests.trigger(name, trigger)
+        group = await self._context.services.catalog.requests.trigger(name, trigger)
         assert group is not None, "a trigger without conditions is always written"
         body = _with_run(self._context.job_body(request, self._mirror.jobs.get(name, held)), group)
         body = _with_warnings(body, unknown_fields(TriggerSpec, data))

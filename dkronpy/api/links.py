@@ -18,7 +18,7 @@ from dkronpy.api.answers import Problem, answer
 from dkronpy.api.context import Context
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import RunShape, Timestamp, time_or_null, triggered
-from dkronpy.catalog.links import LinkExpired, LinkNotFound
+from dkronpy.catalog.requests import LinkExpired, LinkNotFound
 from dkronpy.model.access import Need
 from dkronpy.model.credentials import Link
 from dkronpy.model.fields import validated
@@ -73,7 +73,7 @@ class LinkRoutes:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._mirror = context.services.mirror
-        self._links = context.services.links
+        self._links = context.services.catalog.links
         self._now = context.services.now
 
     def routes(self) -> list[web.RouteDef]:
@@ -95,7 +95,7 @@ class LinkRoutes:
 
     @needs(Need.VIEW)
     async def of_job(self, request: web.Request) -> web.Response:
-        self._context.held(name := request.match_info["job"])
+        self._context.job(name := request.match_info["job"])
         return answer(request, self._of(name))
 
     @needs(Need.EDIT)
@@ -103,7 +103,7 @@ class LinkRoutes:
         """Create a link. Only this response contains its `path`."""
         name = request.match_info["job"]
         spec = validated(LinkSpec, await json_object(request))
-        check_environment(request, self._context.held(name).value, spec.env)
+        check_environment(request, self._context.job(name).value, spec.env)
         usable = self._context.usable_secrets(request)
         id, link, token = await self._links.create(name, spec, by=by(request), usable=usable)
         path = f"/v1/links/{quote(name, safe='')}/{token}"
@@ -111,7 +111,7 @@ class LinkRoutes:
 
     @needs(Need.EDIT)
     async def revoke(self, request: web.Request) -> web.Response:
-        self._context.held(name := request.match_info["job"])
+        self._context.job(name := request.match_info["job"])
         link = await self._links.revoke(name, id := request.match_info["link"], by=by(request))
         if link is None:
             raise Problem(404, f"job {name!r} has no link {id[:40]!r}")

@@ -17,7 +17,8 @@ from dkronpy.api.requests import integer, json_object, time
 from dkronpy.api.shapes import Int64, Timestamp, one_of, time_or_null
 from dkronpy.catalog.job_names import find_job, job_name
 from dkronpy.model.access import Need
-from dkronpy.model.channel import KINDS, Channel, ChannelRecord
+from dkronpy.model.channel import Channel, ChannelRecord
+from dkronpy.model.channel_kinds import KINDS
 from dkronpy.model.fields import validated
 from dkronpy.model.job import Job
 from dkronpy.model.notification import OWNER, Event, Notification, Problem, Subject
@@ -227,7 +228,7 @@ class RecipientRoutes:
 
     @needs(Need.VIEW)
     async def of_job(self, request: web.Request) -> web.Response:
-        job = self._context.held(request.match_info["job"]).value
+        job = self._context.job(request.match_info["job"]).value
         return answer(request, self._shape(job, self._channels()))
 
     @needs(Need.VIEW)
@@ -263,7 +264,7 @@ class RecipientRoutes:
         )
 
     def _recipient(self, name: str, record: ChannelRecord) -> RecipientShape:
-        fault = channel_fault(name, record, self._services.channels, self._services.settings())
+        fault = channel_fault(name, record, self._services.catalog.channels, self._services.settings())
         return RecipientShape(name, record.channel.kind, record.channel.target, fault)
 
     def _shape(self, job: Job, known: _Channels) -> RecipientsShape:

@@ -38,7 +38,7 @@ class OutputRoutes:
         self._context = context
         self._mirror = context.services.mirror
         self._history = context.services.history
-        self._feed = context.services.feed
+        self._feed = context.services.catalog.feed
 
     def routes(self) -> list[web.RouteDef]:
         return [web.get("/v1/jobs/{job}/executions/{execution}/output", self.get)]

@@ -34,7 +34,7 @@ from dkronpy.model.access import Need
 from dkronpy.model.execution import Execution, State, execution_id
 from dkronpy.model.job import JobStatus
 from dkronpy.model.member import MemberStatus
-from dkronpy.model.notification import Alarm, Problem
+from dkronpy.model.notification import Alarm, Problem, title_of
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND
 from dkronpy.planning.counters import usual_duration
@@ -314,8 +314,8 @@ _ENDS: Final = DayCountsShape.__struct_fields__
 
 
 def _text(alarm: Alarm, visibility: Visibility) -> str:
-    """Return what somebody may read of an alarm. Only its first sentence never names a job."""
-    return alarm.text if visibility.unlimited else alarm.text.partition(". ")[0].rstrip(".") + "."
+    """Return what somebody may read of an alarm. Only its title never names a job."""
+    return alarm.text if visibility.unlimited else title_of(alarm.title, alarm.text)
 
 
 def _columns(minutes: list[Minute]) -> MinuteCountsShape:

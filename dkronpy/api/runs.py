@@ -61,7 +61,7 @@ class RunRoutes:
         name, group = request.match_info["job"], run_in_path(request, "run")
         found = await self._find(name, group)
         if found is None:  # another server may just have stored it
-            await self._context.services.requests.reached(name, group)
+            await self._context.services.catalog.requests.reached(name, group)
             found = await self._find(name, group)
         if found is None:
             raise Problem(404, f"job {name[:80]!r} has no run {request.match_info['run'][:40]!r}")
@@ -130,21 +130,21 @@ class TriggerRoutes:
 
     @needs(Need.VIEW)
     async def of_job(self, request: web.Request) -> web.Response:
-        self._context.held(name := request.match_info["job"])
+        self._context.job(name := request.match_info["job"])
         return self._list(request, [name])
 
     @needs(Need.RUN)
     async def cancel(self, request: web.Request) -> web.Response:
         """Cancel a trigger. Returns 202 if the leader has not done so yet, and 409 if the run has already started."""
         name = request.match_info["job"]
-        self._context.held(name)
+        self._context.job(name)
         group = run_in_path(request, "group")
         found = self._mirror.triggers.get((name, group))
         if found is None:
             raise Problem(404, f"job {name!r} has no waiting trigger {request.match_info['group'][:40]!r}")
         shape = _shape(name, group, found.value)
         key = (name, group, 0, "")
-        await self._context.services.requests.cancel(name, group, by=by(request))
+        await self._context.services.catalog.requests.cancel(name, group, by=by(request))
         try:
             async with asyncio.timeout(CANCEL_WAIT):
                 await self._mirror.without(self._mirror.keys.kill, key)

@@ -89,7 +89,7 @@ class ScheduleRoutes:
 
     @needs(Need.VIEW)
     async def next(self, request: web.Request) -> web.Response:
-        job = self._context.held(request.match_info["job"]).value
+        job = self._context.job(request.match_info["job"]).value
         count = integer(request, "count", DEFAULT_COUNT, least=1, most=MAX_COUNT)
         if job.dependency is not None:
             return answer(request, FiresShape(description(job), UNSET, []))

@@ -50,7 +50,7 @@ class SecretRoutes:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._mirror = context.services.mirror
-        self._secrets = context.services.secrets
+        self._secrets = context.services.catalog.secrets
 
     def routes(self) -> list[web.RouteDef]:
         return [

@@ -240,6 +240,8 @@ class ExecutionShape(msgspec.Struct, frozen=True, gc=False):
     """How long after `fire_time` the run started. Null before that, for retries and for backfills."""
     external_id: str
     """The id that the run has in the system that ran it; empty if it ran here."""
+    earlier_run_id: str
+    """The `run_id` of the earlier run that is or was in its way; else empty."""
     last_line: str | UnsetType = UNSET
     """The last line of the output without colours, at most 300 characters. Only in lists with `last_line`."""
     recovered: bool | UnsetType = UNSET
@@ -252,7 +254,8 @@ ExecutionRecord = Annotated[ExecutionShape, msgspec.Meta(title="ExecutionRecord"
 
 def execution_shape(execution: Execution, output: StoredOutput | None, *, with_output: bool = True) -> ExecutionShape:
     """Return an execution. `output` is the part of the output to include; None if nothing is stored."""
-    origin = execution.origin or _NO_ORIGIN
+    origin, obstacle = execution.origin or _NO_ORIGIN, execution.obstacle
+    earlier = obstacle and (obstacle.in_flight or obstacle.ahead)
     return ExecutionShape(
         id=execution.id,
         job_name=execution.job,
@@ -295,6 +298,7 @@ def execution_shape(execution: Execution, output: StoredOutput | None, *, with_o
         parents=parent_runs(origin.parents),
         delay_seconds=seconds_or_null(execution.delay),
         external_id=execution.reported,
+        earlier_run_id=str(earlier) if earlier else "",
     )
 
 

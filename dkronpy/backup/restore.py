@@ -63,7 +63,7 @@ async def restore(
 
 def _moves(value: Value, history: History, keys: Keys) -> bool:
     """Whether a value of the store belongs into the history: the store only has room for the latest acts."""
-    return history.acts is not None and keys.split(keys.root + value.key)[0] == keys.act.name
+    return history.acts is not None and keys.split(keys.root + value.key)[0] == keys.audit_entry.name
 
 
 async def _write_acts(path: Path, history: History, keys: Keys) -> int:
@@ -71,7 +71,7 @@ async def _write_acts(path: Path, history: History, keys: Keys) -> int:
     done, acts = 0, dict[str, AuditEntry]()
     for line in read(path):
         if isinstance(line, Value) and _moves(line, history, keys):
-            acts[keys.split(keys.root + line.key)[1]] = keys.act.decode(line.value)
+            acts[keys.split(keys.root + line.key)[1]] = keys.audit_entry.decode(line.value)
             done += 1
             if len(acts) >= _RECORDS_AT_ONCE:
                 await _flush(acts, history)

@@ -86,7 +86,7 @@ async def _write_acts(history: History, keys: Keys, values: Collection[str], wri
     lines, query = 0, AuditQuery()
     while history.acts is not None and (found := await history.acts.newest(query, PAGE)):
         for id, act in found:
-            if (key := keys.act(id)[len(keys.root) :]) not in values:
+            if (key := keys.audit_entry(id)[len(keys.root) :]) not in values:
                 write(Value(key, encode(act)))
                 lines += 1
         query = AuditQuery(before=found[-1][0])

@@ -177,10 +177,9 @@ class Alarms(Writer):
         await self._change(name, lambda alarm: msgspec.structs.replace(alarm, by=by))
 
     async def end(self, name: str, text: str = "") -> None:
-        """Record that the fault is over, with a new text if the old one no longer holds."""
-        await self._change(
-            name, lambda alarm: msgspec.structs.replace(alarm, text=text or alarm.text, ended=self._now())
-        )
+        """Record that the fault is over, with a new text of one sentence if the old one no longer holds."""
+        words = {"text": text, "title": text} if text else {}
+        await self._change(name, lambda alarm: msgspec.structs.replace(alarm, **words, ended=self._now()))
 
     async def _change(self, name: str, change: Callable[[Alarm], Alarm]) -> None:
         """Change an alarm that is open."""

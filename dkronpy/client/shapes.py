@@ -280,6 +280,8 @@ class Execution(TypedDict):
     """How long after `fire_time` the run started. Null before that, for retries and for backfills."""
     external_id: str
     """The id that the run has in the system that ran it; empty if it ran here."""
+    earlier_run_id: str
+    """The `run_id` of the earlier run that is or was in its way; else empty."""
     last_line: NotRequired[str]
     """The last line of the output without colours, at most 300 characters. Only in lists with `last_line`."""
     recovered: NotRequired[bool]

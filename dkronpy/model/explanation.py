@@ -14,10 +14,6 @@ VERBS: Final = {
     State.LOST: "was lost",
 }
 """What happened to an execution that ran but did not succeed."""
-EARLIER: Final = "an earlier run"
-"""Stands in the words for the run that was in the way."""
-NEWER: Final = "a newer run"
-"""Stands in the words for the run that replaced a waiting one."""
 NO_NODE: Final = "no live node"
 _REASONS: Final[dict[str, str]] = {
     Reason.OVERLAP: "{earlier} was still running, and the job does not allow overlap",
@@ -93,8 +89,8 @@ def why(execution: Execution, name_run: Callable[[int], str] | None = None) -> s
     if (template := (_WAITING if execution.waits else _REASONS).get(reason)) is None:
         return reason
     words = template.format(
-        earlier=name_run(obstacle.in_flight) if name_run and obstacle.in_flight else EARLIER,
-        newer=name_run(obstacle.newer) if name_run and obstacle.newer else NEWER,
+        earlier=name_run(obstacle.in_flight) if name_run and obstacle.in_flight else "an earlier run",
+        newer=name_run(obstacle.newer) if name_run and obstacle.newer else "a newer run",
     )
     return f"{words} ({error})" if error and reason in _DETAILED else words
 

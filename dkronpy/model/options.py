@@ -10,7 +10,6 @@ from typing import Any, Final, TypeVar
 from urllib.parse import urlsplit
 
 import msgspec
-from msgspec.structs import asdict
 
 from dkronpy.model.environment import parse_environment
 from dkronpy.model.units import SECOND, parse_bytes, parse_duration
@@ -152,10 +151,6 @@ class Description(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, cac
     options: tuple[Option, ...] = ()
     package: str = ""
     """The package that it belongs to, with its version; empty if it comes with dkronpy."""
-
-    def shown(self) -> dict[str, Any]:
-        """Return the fields as the API shows them."""
-        return {**asdict(self), "options": [*map(asdict, self.options)]}
 
     def read(self, path: str, config: Mapping[str, str]) -> tuple[dict[str, Any], list[tuple[str, str]]]:
         """Return the values of the options that are given and valid, and the problems as (field below `path`, message

@@ -35,12 +35,18 @@ WITHIN: Final = 10.0
 
 
 class Fault(msgspec.Struct, frozen=True):
-    """What is wrong now, as a message that says what to do. It becomes an alarm after `patience` seconds. `node` is the
-    node that is away, if that is the fault."""
+    """What is wrong now. `title` says so in one sentence, which names no job and becomes the subject of a mail.
+    `details` say what that means and what to do. It becomes an alarm after `patience` seconds. `node` is the node that
+    is away, if that is the fault."""
 
-    text: str
+    title: str
+    details: str
     patience: float = 0.0
     node: str = ""
+
+    @property
+    def text(self) -> str:
+        return f"{self.title} {self.details}"
 
 
 class AlarmKeeper:
@@ -122,7 +128,7 @@ class AlarmKeeper:
         raised = self._mirror.open_alarms.get(name)
         if raised is None:
             log.error("alarm %s: %s", name, fault.text)
-            alarm = Alarm(fault.text, self._now() - int(lasted * SECOND), self._name, fault.node)
+            alarm = Alarm(fault.text, self._now() - int(lasted * SECOND), self._name, fault.node, title=fault.title)
             await self._write(self._alarms.begin(name, alarm))
         elif raised.by != self._name and raised.by not in self._alive():
             await self._write(self._alarms.take_over(name, self._name))
@@ -135,10 +141,7 @@ class AlarmKeeper:
             self._failure = str(error) or "the store does not answer"
 
 
-# ---- The messages of faults.
-#
-# The first sentence says what is wrong and becomes the subject of a mail. The others say what that means and what to
-# do. `docs/notifications.md` lists the alarms.
+# ---- The messages of faults. `docs/notifications.md` lists the alarms.
 
 LASTING: Final = 300.0
 """Seconds after which most faults become alarms. A node can restart in that time."""
@@ -172,7 +175,7 @@ def server_faults(name: str, faults: Faults, expiring: Sequence[str], data_dir: 
         "disk": (f"The disk of {name} is nearly full", _full_disk(data_dir)),
     }
     return {
-        f"{kind}/{name}": Fault(f"{title}. {_sentences(texts)}", LASTING)
+        f"{kind}/{name}": Fault(f"{title}.", _sentences(texts), LASTING)
         for kind, (title, texts) in by_kind.items()
         if texts
     }
@@ -204,8 +207,9 @@ def cluster_faults(
     `history_away` those for which the history has not been writable."""
     faults = {
         f"node/{node.name}": Fault(
-            f"The node {node.name} is gone. It gets no runs, and those that were on it are lost unless it comes back "
-            "soon. Check its machine and its network. If you have removed it for good, this ends after a day.",
+            f"The node {node.name} is gone.",
+            "It gets no runs, and those that were on it are lost unless it comes back soon. "
+            "Check its machine and its network. If you have removed it for good, this ends after a day.",
             LASTING,
             node.name,
         )
@@ -216,22 +220,23 @@ def cluster_faults(
         if abs(offset) > CLOCK_OFF:
             where = "ahead of" if offset > 0 else "behind"
             faults[f"node-clock/{name}"] = Fault(
-                f"The clock of the node {name} is {abs(offset):.0f} s {where} the leader's. Its jobs start on time but "
-                "see the wrong time. Set its clock, and keep it right with NTP.",
+                f"The clock of the node {name} is {abs(offset):.0f} s {where} the leader's.",
+                "Its jobs start on time but see the wrong time. Set its clock, and keep it right with NTP.",
                 LASTING,
             )
     if history_away > 0:
         faults["history"] = Fault(
-            "The run history can't be written. Jobs still run, and their results wait on the nodes' disks. Check that "
-            "the history's database is up, has free space, and can be reached from the servers.",
+            "The run history can't be written.",
+            "Jobs still run, and their results wait on the nodes' disks. "
+            "Check that the history's database is up, has free space, and can be reached from the servers.",
             HISTORY_AWAY,
         )
     if pause is not None and pause.holds and now - pause.since > LONG_PAUSE:
         by = f" by {pause.by}" if pause.by else ""
         reason = f": {pause.reason}" if pause.reason else ""
         faults["pause"] = Fault(
-            f"All scheduling has been paused for more than a day. It was paused{by} at {_time(pause.since)}{reason}. "
-            "To resume it: dkron unpause"
+            "All scheduling has been paused for more than a day.",
+            f"It was paused{by} at {_time(pause.since)}{reason}. To resume it: dkron unpause",
         )
     return faults
 
@@ -246,28 +251,30 @@ def failing_channels(notifications: Iterable[Notification]) -> dict[str, Fault]:
             errors.pop(notification.address, None)
         elif notification.error and not notification.ended:
             errors[notification.address] = notification.error
-    texts = {
-        channel: _owners_fail(errors) if channel == OWNER else _channel_fails(channel, errors)
+    return {
+        f"channel/{channel}": _owners_fail(errors) if channel == OWNER else _channel_fails(channel, errors)
         for channel, errors in failing.items()
         if errors
     }
-    return {f"channel/{channel}": Fault(text, DEFERRED) for channel, text in texts.items()}
 
 
-def _channel_fails(channel: str, errors: Mapping[str, str]) -> str:
-    return (
-        f"Messages to the channel {channel} fail. {_sentences([*errors.values()])} {_UNHEARD} "
-        f"To test the channel: dkron channel test {channel}"
+def _channel_fails(channel: str, errors: Mapping[str, str]) -> Fault:
+    return Fault(
+        f"Messages to the channel {channel} fail.",
+        f"{_sentences([*errors.values()])} {_UNHEARD} To test the channel: dkron channel test {channel}",
+        DEFERRED,
     )
 
 
-def _owners_fail(errors: Mapping[str, str]) -> str:
-    """Return what to say about the owners with these addresses. The first sentence names none of them, because people
-    who may not see their jobs can read it."""
+def _owners_fail(errors: Mapping[str, str]) -> Fault:
+    """Return what to say about the owners with these addresses. The title names none of them, because people who may
+    not see their jobs can read it."""
     addresses = _some([one_line(address, 100) for address in errors])
-    return (
-        f"Messages to owners of jobs fail. They are for {addresses}. {_sentences([*errors.values()][-1:])} {_UNHEARD} "
-        "To see which ones wait: dkron notification list"
+    return Fault(
+        "Messages to owners of jobs fail.",
+        f"They are for {addresses}. {_sentences([*errors.values()][-1:])} {_UNHEARD} "
+        "To see which ones wait: dkron notification list",
+        DEFERRED,
     )
 
 
@@ -275,25 +282,28 @@ def overdue_fires(leader: str, fires: Mapping[str, int]) -> Fault:
     """Return the fault that the leader has not decided `fires` (ns), by job, for much too long."""
     listed = _some([f"{name} ({_time(fires[name])})" for name in sorted(fires, key=lambda name: fires[name])])
     return Fault(
-        f"{leader} leads, but does not start all jobs. These were due more than two minutes ago: {listed}. "
-        f"Restart the agent on {leader}, so that another server leads."
+        f"{leader} leads, but does not start all jobs.",
+        f"These were due more than two minutes ago: {listed}. "
+        f"Restart the agent on {leader}, so that another server leads.",
     )
 
 
 def cut_off(server: str) -> Fault:
     """Return the fault that a server sees neither the store nor a leader, although there is one."""
     return Fault(
-        f"The server {server} can't reach the store. Jobs run, but it can't take over if the leader fails. Check the "
-        "network between them, and the log of its agent.",
+        f"The server {server} can't reach the store.",
+        "Jobs run, but it can't take over if the leader fails. "
+        "Check the network between them, and the log of its agent.",
         LASTING,
     )
 
 
-def no_leader(*reasons: str) -> str:
-    """Return the text for a cluster in which nobody can lead."""
-    return (
-        f"No job starts. {_sentences(reasons)} Runs in flight continue. Check that the store is up, has free space, "
-        "and can be reached from the servers."
+def no_leader(*reasons: str) -> Fault:
+    """Return the fault of a cluster in which nobody can lead."""
+    return Fault(
+        "No job starts.",
+        f"{_sentences(reasons)} Runs in flight continue. Check that the store is up, has free space, and can be "
+        "reached from the servers.",
     )
 
 

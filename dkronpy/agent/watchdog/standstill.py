@@ -15,6 +15,7 @@ from typing import Final
 
 import msgspec
 
+from dkronpy.agent.watchdog.alarms import Fault
 from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.model.notification import Alarm, Notification, Outage, Problem, Subject
@@ -65,10 +66,9 @@ class StandstillEvent(msgspec.Struct, frozen=True):
 
 
 class Standstill(msgspec.Struct, frozen=True):
-    """Why no job starts, and in further sentences what to do. `leader` is the server that leads but decides nothing, if
-    that is the reason."""
+    """Why no job starts. `leader` is the server that leads but decides nothing, if that is the reason."""
 
-    text: str
+    fault: Fault
     leader: str = ""
 
 
@@ -132,7 +132,7 @@ class StandstillReporter:
         if not self._since:
             self._since, self._begun = self._now(), clock
         if not (self._told or self._sent):  # the message about the end repeats what people were told
-            self._reason = standstill.text.partition(". ")[0] + "."
+            self._reason = standstill.fault.title
         lasted = clock - self._begun
         if lasted < LASTING or self._told:
             return
@@ -154,8 +154,8 @@ class StandstillReporter:
         """Send the message to every channel that has not got it yet."""
         channels = {name: record.value.channel for name, record in self._mirror.channels.items()}
         wanted = {name for name, channel in channels.items() if channel.cluster or channel.default} - self._sent
-        now = self._now()
-        subject = Subject(ALARM, Outage(Problem.FAULT, since=self._since, due=now, detail=standstill.text))
+        now, fault = self._now(), standstill.fault
+        subject = Subject(ALARM, Outage(Problem.FAULT, self._since, now, detail=fault.text, title=fault.title))
         await asyncio.gather(*(self._tell_one(Notification(channel, now, (subject,))) for channel in sorted(wanted)))
 
     async def _tell_one(self, notification: Notification) -> None:
@@ -182,7 +182,9 @@ class StandstillReporter:
         ended = self._now() - int((clock - self._works) * SECOND)
         try:
             async with asyncio.timeout(WITHIN):
-                await self._alarms.begin(ALARM, Alarm(self._reason, self._since, self._name, ended=ended))
+                await self._alarms.begin(
+                    ALARM, Alarm(self._reason, self._since, self._name, ended=ended, title=self._reason)
+                )
         except (StoreError, TimeoutError) as error:
             log.warning("can't record the end of a standstill yet: %s", error or "the store does not answer")
             return

@@ -343,7 +343,7 @@ class Watchdog:
             return None
         if around.leading():
             return Standstill(no_leader(*around.faults()["leader"]), leader)
-        return Standstill(overdue_fires(leader, overdue).text, leader)
+        return Standstill(overdue_fires(leader, overdue), leader)
 
     def _overdue(self) -> Mapping[str, int]:
         """Return jobs with a fire that should have been decided long ago, and its time (ns)."""

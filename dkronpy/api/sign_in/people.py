@@ -12,7 +12,7 @@ from aiohttp import web
 
 from dkronpy.api.answers import Problem
 from dkronpy.api.requests import sender
-from dkronpy.catalog.accounts import Sessions
+from dkronpy.catalog.accounts import WebSessions
 from dkronpy.config import Settings
 from dkronpy.model.access import fits
 
@@ -77,7 +77,7 @@ def is_in(group: str, patterns: Sequence[str]) -> bool:
     return fits(group, patterns)
 
 
-def by_cookie(request: web.Request, settings: Settings, sessions: Sessions) -> Person | None:
+def by_cookie(request: web.Request, settings: Settings, sessions: WebSessions) -> Person | None:
     """Return whose session the request's cookie is; None if it has none, or one that has ended."""
     cookie = request.cookies.get(COOKIE)
     found = None if cookie is None else sessions.find(cookie)

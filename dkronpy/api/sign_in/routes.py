@@ -75,7 +75,7 @@ class EndedSessionsShape(msgspec.Struct, frozen=True):
 class SignInRoutes:
     def __init__(self, context: Context) -> None:
         self._settings = context.services.settings
-        self._sessions = context.services.sessions
+        self._sessions = context.services.catalog.sessions
         self._now = context.services.now
         self._known: Provider | None = None
 

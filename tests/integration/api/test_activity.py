@@ -215,7 +215,7 @@ async def test_acts_in_the_store_and_in_the_history(node: ApiNode, api: TestClie
     held = {id: act.value for id, act in node.mirror.activity.items()}
     assert node.history.acts is not None
     await node.history.acts.write(held)
-    await node.write(*(Delete(node.keys.act(id)) for id in sorted(held)[:6]))
+    await node.write(*(Delete(node.keys.audit_entry(id)) for id in sorted(held)[:6]))
     names: list[str] = []
     cursor = ""
     while True:

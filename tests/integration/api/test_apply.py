@@ -153,7 +153,7 @@ async def test_warnings(api: TestClient) -> None:
 
 
 async def test_jobs_of_a_directory_are_refused(node: ApiNode, api: TestClient) -> None:
-    await node.jobs.put(msgspec.structs.replace(parse_job(job("a")), source="/etc/dkron/jobs"), by="x")
+    await node.catalog.jobs.put(msgspec.structs.replace(parse_job(job("a")), source="/etc/dkron/jobs"), by="x")
     rows = await applied(api, job("a", retries=1), job("b"))
     assert [(row["name"], row["action"]) for row in rows] == [("a", "refused"), ("b", "created")]
     assert "dkron job take a" in rows[0]["problem"]
@@ -164,27 +164,27 @@ async def test_a_job_changed_in_the_meantime_is_not_overwritten(
     node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await create(api, "a")
-    put = node.jobs.put
+    put = node.catalog.jobs.put
 
     async def change_first(new: Job, **options: Any) -> Any:
         await put(parse_job(job("a", retries=5)), by="someone")
         return await put(new, **options)
 
-    monkeypatch.setattr(node.jobs, "put", change_first)
+    monkeypatch.setattr(node.catalog.jobs, "put", change_first)
     (row,) = await applied(api, job("a", retries=1))
     assert (row["action"], row["problem"]) == ("conflict", "someone else changed it in the meantime; apply again")
     assert (await stored(api))["a"]["retries"] == 5
 
 
 async def test_stops_when_the_store_fails(node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    put = node.jobs.put
+    put = node.catalog.jobs.put
 
     async def fail(new: Job, **options: Any) -> Any:
         if new.name == "b":
             raise Unavailable("it does not answer")
         return await put(new, **options)
 
-    monkeypatch.setattr(node.jobs, "put", fail)
+    monkeypatch.setattr(node.catalog.jobs, "put", fail)
     rows = await applied(api, job("a"), job("b"), job("c", schedule="", parent_job="a"))
     assert [(row["name"], row["action"]) for row in rows] == [("a", "created"), ("b", "failed"), ("c", "failed")]
     assert rows[1]["problem"] == rows[2]["problem"]

@@ -236,7 +236,7 @@ async def test_overview_events_are_sent_first_and_on_changes(node: ApiNode, api:
     async with api.get("/v1/events") as response:
         stream = events(response)
         assert (await anext(stream))[0] == "ready"
-        await node.controls.pause(reason="r", by="b")
+        await node.catalog.controls.pause(reason="r", by="b")
         assert (await anext(stream))[0] == "pause", "the overview is only sent on request"
 
 

@@ -90,6 +90,7 @@ async def test_fields_of_an_execution(node: ApiNode, api: TestClient) -> None:
         "env": {},
         "concurrency_group": "",
         "external_id": "",
+        "earlier_run_id": "",
         "parents": [],
     }
     assert await listed(api, "/v1/jobs/job1/executions") == [expected]

@@ -10,11 +10,12 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.catalog.keys import encode
 from dkronpy.model import executors
-from dkronpy.model.execution import Execution, Origin, ParentRun, Reason, State, Trigger
+from dkronpy.model.execution import Execution, Obstacle, Origin, ParentRun, Reason, State, Trigger
 from dkronpy.model.figures import RunMark
 from dkronpy.model.member import Member, MemberStatus
 from dkronpy.model.options import Description
 from dkronpy.model.records import Cursor, Sweep
+from dkronpy.planning.missing_nodes import Blocker
 from dkronpy.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.integration.api.test_executions import ran
@@ -157,18 +158,17 @@ async def test_a_past_fire(node: ApiNode, api: TestClient) -> None:
 
 
 @pytest.mark.parametrize(
-    ("reason", "error", "says"),
+    ("reason", "detail", "says"),
     [
         (
             Reason.OVERLAP,
-            f"run {NOW} is in flight",
+            Obstacle(in_flight=NOW),
             "the run of Wed 18 Nov, 11:06:40 UTC was still running, and the job does not allow overlap. Check",
         ),
         (Reason.PAUSED, "", "all scheduling was paused."),
-        (Reason.EXCLUDED, "calendar company excludes it", "calendar company excludes that time."),
+        (Reason.EXCLUDED, Obstacle(calendar="company"), "calendar company excludes that time."),
         (Reason.NO_TARGET, "", "no live node could run it. Start a node"),
-        (Reason.NO_TARGET, "no live node can run docker", "no live node can run docker. Start a node"),
-        (Reason.NO_TARGET, "db1 was away", "no live node had the job's tags (db1 was away). Start a node"),
+        (Reason.NO_TARGET, Obstacle(executor="docker"), "no live node can run docker. Start a node"),
         (
             Reason.OUTSIDE_WINDOW,
             "",
@@ -176,7 +176,7 @@ async def test_a_past_fire(node: ApiNode, api: TestClient) -> None:
         ),
         (
             Reason.SUPERSEDED,
-            f"run {NOW} replaced it",
+            Obstacle(newer=NOW),
             "the run of Wed 18 Nov, 11:06:40 UTC replaced it, and the job only runs the newest.",
         ),
         (
@@ -187,16 +187,24 @@ async def test_a_past_fire(node: ApiNode, api: TestClient) -> None:
         (Reason.DELETED, "", "the job was deleted while it waited."),
     ],
 )
-async def test_why_a_fire_did_not_run(node: ApiNode, api: TestClient, reason: Reason, error: str, says: str) -> None:
-    found = await words(node, api, idle(DUE, State.SKIPPED, reason, error=error, finished=DUE))
-    assert found.startswith(f"it did not run, because {says}")
+async def test_why_a_fire_did_not_run(
+    node: ApiNode, api: TestClient, reason: Reason, detail: Obstacle | str, says: str
+) -> None:
+    skipped = Blocker(reason, detail).record(idle(DUE, State.SKIPPED, reason), State.SKIPPED, finished=DUE)
+    assert (await words(node, api, skipped)).startswith(f"it did not run, because {says}")
+
+
+async def test_a_missed_fire_names_the_nodes_that_were_away(node: ApiNode, api: TestClient) -> None:
+    missed = idle(DUE, State.MISSED, Reason.NO_TARGET, error="db1 was away", finished=DUE)
+    says = "it did not run, because no live node had the job's tags (db1 was away). Start a node"
+    assert (await words(node, api, missed)).startswith(says)
 
 
 @pytest.mark.parametrize(
-    ("reason", "error", "until", "says"),
+    ("reason", "detail", "until", "says"),
     [
-        (Reason.OVERLAP, f"run {NOW} is in flight", 0, "the run of Wed 18 Nov, 11:06:40 UTC is still running."),
-        (Reason.GROUP_FULL, "no free place in db, web", 0, "all places in db, web are taken."),
+        (Reason.OVERLAP, Obstacle(in_flight=NOW), 0, "the run of Wed 18 Nov, 11:06:40 UTC is still running."),
+        (Reason.GROUP_FULL, Obstacle(full_groups=("db", "web")), 0, "all places in db, web are taken."),
         (
             Reason.NO_TARGET,
             "db1 is away",
@@ -206,9 +214,9 @@ async def test_why_a_fire_did_not_run(node: ApiNode, api: TestClient, reason: Re
     ],
 )
 async def test_why_a_run_waits(
-    node: ApiNode, api: TestClient, reason: Reason, error: str, until: int, says: str
+    node: ApiNode, api: TestClient, reason: Reason, detail: Obstacle | str, until: int, says: str
 ) -> None:
-    waiting = idle(DUE, State.QUEUED, reason, error=error, not_before=until)
+    waiting = Blocker(reason, detail).record(idle(DUE, State.QUEUED, reason), State.QUEUED, not_before=until)
     assert await words(node, api, waiting) == f"it is waiting, because {says}"
 
 

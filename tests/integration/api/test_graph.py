@@ -155,7 +155,7 @@ async def test_deleting_a_parent_fails_if_a_dependent_is_created_meanwhile(
 
     async def meanwhile(guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         if adding and any(isinstance(operation, Delete) for operation in operations):
-            await node.jobs.put(adding.pop(), by="another server")
+            await node.catalog.jobs.put(adding.pop(), by="another server")
         return await commit(guards, operations)
 
     monkeypatch.setattr(node.store, "commit", meanwhile)
@@ -173,7 +173,7 @@ async def test_creating_a_dependent_fails_if_its_parent_is_deleted_meanwhile(
 
     async def meanwhile(guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         if deleting:
-            await node.jobs.delete(deleting.pop(), by="another server")
+            await node.catalog.jobs.delete(deleting.pop(), by="another server")
         return await commit(guards, operations)
 
     monkeypatch.setattr(node.store, "commit", meanwhile)

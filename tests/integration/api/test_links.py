@@ -194,7 +194,7 @@ async def test_links_are_not_logged(
 
     with caplog.at_level(logging.DEBUG):
         await api.post(made["path"])
-        monkeypatch.setattr("dkronpy.catalog.links.Links.use", fail)
+        monkeypatch.setattr("dkronpy.catalog.requests.Links.use", fail)
         await problem(await api.post(made["path"]), 500)
     logged = [f"{record.getMessage()} {vars(record)}" for record in caplog.records if record.name.startswith("dkronpy")]
     assert [line for line in logged if "a signed link has triggered a run" in line and made["id"] in line]

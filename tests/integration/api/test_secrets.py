@@ -50,9 +50,9 @@ async def test_create_use_change_and_delete_a_secret(node: ApiNode, api: TestCli
     assert (await listed(api))[0]["jobs"] == ["job1"]
     assert "job1" in await problem(await api.delete("/v1/secrets/db"), 409, "name")
     assert (await put(api, "db", 200, value="hunter3"))["description"] == "of the database"
-    assert node.secrets.opened("db") == "hunter3"
+    assert node.catalog.secrets.opened("db") == "hunter3"
     await put(api, "db", 200, description="")
-    assert node.secrets.opened("db") == "hunter3"
+    assert node.catalog.secrets.opened("db") == "hunter3"
     async with api.delete("/v1/jobs/job1"), api.delete("/v1/secrets/db") as response:
         assert (response.status, (await response.json())["name"]) == (200, "db")
     await problem(await api.delete("/v1/secrets/db"), 404)
@@ -92,12 +92,12 @@ async def test_secrets_need_a_key(node: ApiNode, api: TestClient) -> None:
     async with api.post("/v1/keyring/remove", json={"key": base64.b64encode(b"k" * 32).decode()}) as response:
         assert response.status == 200
     node.store_keys = node.store_keys[:1]
-    assert node.secrets.opened("db") == VALUE
+    assert node.catalog.secrets.opened("db") == VALUE
     node.store_keys = []
     assert "--encrypt" in await problem(await api.put("/v1/secrets/db", json={"value": "new"}), 400, "value")
     with pytest.raises(Unusable, match="set it again"):
-        node.secrets.opened("db")
-    assert [("db" in fault) for fault in node.secrets.faults()] == [True]
+        node.catalog.secrets.opened("db")
+    assert [("db" in fault) for fault in node.catalog.secrets.faults()] == [True]
 
 
 @pytest.mark.parametrize(

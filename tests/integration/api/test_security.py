@@ -159,7 +159,7 @@ async def test_tokens(opened: Open) -> None:
         assert not node.cluster.left
         async with api.post("/v1/jobs", json=job(), headers={**write, "Host": "any.example"}) as response:
             assert response.status == 201
-        (edit,) = await node.jobs.edits("job1")
+        (edit,) = await node.catalog.jobs.edits("job1")
         assert edit.by == "deploy"
 
 

@@ -298,7 +298,7 @@ async def test_groups_and_names_become_roles(node: ApiNode, api: TestClient, pro
     provider.claims["groups"] = ["guests"]
     await sign_in(api)
     for role, groups in (("guest", ["gue*"]), ("annas", ["user:anna"]), ("others", ["user:bert", "staff"])):
-        await node.roles.put(Role(role, Level.VIEWER, groups=tuple(groups)), by="test")
+        await node.catalog.roles.put(Role(role, Level.VIEWER, groups=tuple(groups)), by="test")
     assert [role["name"] for role in (await (await api.get("/v1/whoami")).json())["roles"]] == ["annas", "guest"]
     assert (await api.get("/v1/jobs")).status == 200
 
@@ -307,7 +307,7 @@ async def test_nobody_gets_a_role_by_a_name_like_a_group(
     node: ApiNode, api: TestClient, provider: IdentityProvider
 ) -> None:
     change(node, sign_in_admins=("*-admins", "us*-admins"))
-    await node.roles.put(Role("all-teams", Level.EDITOR, groups=("*team*",)), by="test")
+    await node.catalog.roles.put(Role("all-teams", Level.EDITOR, groups=("*team*",)), by="test")
     provider.claims = {"preferred_username": "my-team-admins", "groups": ["user:bert"]}
     await sign_in(api)
     assert (await (await api.get("/v1/whoami")).json())["roles"] == []

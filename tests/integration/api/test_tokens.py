@@ -109,7 +109,7 @@ async def test_the_last_use_is_written_every_few_minutes(signed_in: SignedIn) ->
         """Use the token at this time, and return its last use as it is stored then."""
         node.now = NOW + after
         await ci.get("/v1/jobs")
-        await node.tokens.uses.write()
+        await node.catalog.tokens.uses.write()
         async with signed_in.admin.get("/v1/tokens") as response:
             (token,) = await response.json()
         return token["used_at"], token["used_from"]
@@ -117,10 +117,10 @@ async def test_the_last_use_is_written_every_few_minutes(signed_in: SignedIn) ->
     assert await use(SECOND) == ("2026-11-18T11:06:41Z", "127.0.0.1")
     assert await use(2 * SECOND) == ("2026-11-18T11:06:41Z", "127.0.0.1")
     node.now = NOW + APART + SECOND
-    await node.tokens.uses.write()
+    await node.catalog.tokens.uses.write()
     assert node.mirror.tokens["ci"].value.used == NOW + 2 * SECOND
     revision = node.mirror.revision
-    await node.tokens.uses.write()
+    await node.catalog.tokens.uses.write()
     assert node.mirror.revision == revision
 
 

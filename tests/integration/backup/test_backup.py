@@ -189,7 +189,7 @@ async def test_the_record_of_acts_is_whole(tmp_path: Path) -> None:
     async with opened("sqlite", tmp_path / "one") as (store, history):
         assert history.acts is not None
         await history.acts.write(dict(list(acts.items())[:3]))
-        await store.commit([], [Put(KEYS.act(id), encode(act)) for id, act in list(acts.items())[2:]])
+        await store.commit([], [Put(KEYS.audit_entry(id), encode(act)) for id, act in list(acts.items())[2:]])
         await saved(path, store, history)
     async with opened("sqlite", tmp_path / "two") as (store, history):
         await restore(path, store, history, KEYS, overwrite=False, progress=lambda _: None)
@@ -202,7 +202,7 @@ async def test_the_record_of_acts_is_whole(tmp_path: Path) -> None:
         await restore(path, store, history, KEYS, overwrite=True, progress=lambda _: None)
     async with opened("etcd", tmp_path / "three") as (store, history):
         await restore(again, store, history, KEYS, overwrite=False, progress=lambda _: None)
-        assert await held(store) == {KEYS.act(id): encode(act) for id, act in acts.items()}
+        assert await held(store) == {KEYS.audit_entry(id): encode(act) for id, act in acts.items()}
 
 
 async def test_long_outputs(tmp_path: Path) -> None:

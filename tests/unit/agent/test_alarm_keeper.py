@@ -19,7 +19,7 @@ from tests.support.memory_store import MemoryData, MemoryStore
 
 SECOND = 10**9
 KEYS = Keys("dkron")
-FULL = Fault("The disk of s1 is nearly full.", 30)
+FULL = Fault("The disk of s1 is nearly full.", "Free some space.", 30)
 
 
 class World:
@@ -88,12 +88,12 @@ async def test_only_a_lasting_fault_is_an_alarm(world: World) -> None:
     await world.pass_time(30, lambda name: mine if name == "s1" else {})
     assert world.alarms == {}
     await world.pass_time(5, lambda name: mine if name == "s1" else {})
-    assert world.alarms == {"disk/s1": Alarm(FULL.text, world.now() - 30 * SECOND, "s1")}
+    assert world.alarms == {"disk/s1": Alarm(FULL.text, world.now() - 30 * SECOND, "s1", title=FULL.title)}
 
 
 async def test_a_fault_that_comes_and_goes_is_one_alarm(world: World) -> None:
     def faults(name: str) -> dict[str, Fault]:
-        return {"disk/s1": Fault("full")} if name == "s1" and world.clock % 60 < 10 else {}
+        return {"disk/s1": Fault("Full.", "Free it.")} if name == "s1" and world.clock % 60 < 10 else {}
 
     await world.pass_time(600, faults)
     (alarm,) = world.alarms.values()
@@ -104,25 +104,25 @@ async def test_a_fault_that_comes_and_goes_is_one_alarm(world: World) -> None:
 
 
 async def test_several_servers_raise_one_alarm(world: World) -> None:
-    await world.pass_time(60, lambda name: {"fires": Fault(f"seen by {name}")})
+    await world.pass_time(60, lambda name: {"fires": Fault("Late.", f"seen by {name}")})
     assert world.data.revision == 1
     assert world.alarms["fires"].by == "s1"
     world.alive.remove("s1")
-    await world.pass_time(10, lambda name: {"fires": Fault(f"seen by {name}")})
+    await world.pass_time(10, lambda name: {"fires": Fault("Late.", f"seen by {name}")})
     assert world.alarms["fires"].by == "s2"
     await world.pass_time(OVER + 10, lambda name: {})
     assert world.alarms["fires"].ended
 
 
 async def test_the_next_leader_continues_an_alarm_of_the_last_one(world: World) -> None:
-    gone = {"node/a1": Fault("a1 is gone.", 20, "a1")}
+    gone = {"node/a1": Fault("a1 is gone.", "Start it.", 20, "a1")}
     await world.pass_time(30, lambda name: gone)
     world.leader = "s2"
     await world.pass_time(OVER * 2, lambda name: gone)
     assert world.data.revision == 1
     await world.pass_time(OVER + 10, lambda name: {})
     assert world.alarms["node/a1"].ended
-    assert world.alarms["node/a1"].text == "a1 is no longer a member of the cluster."
+    assert world.alarms["node/a1"].text == world.alarms["node/a1"].title == "a1 is no longer a member of the cluster."
     await world.pass_time(30, lambda name: gone)
     assert not world.alarms["node/a1"].ended, "it is gone again"
 
@@ -139,7 +139,7 @@ async def test_alarms_of_a_server_that_is_gone_end(world: World) -> None:
 
 async def test_knows_that_alarms_cannot_be_written(world: World) -> None:
     world.stores["s1"].fault = lambda guards, operations: StoreFault.FULL
-    faults = {"disk/s1": Fault("full")}
+    faults = {"disk/s1": Fault("Full.", "Free it.")}
     await world.pass_time(10, lambda name: faults if name == "s1" else {})
     assert world.keepers["s1"].unwritten == "the store was made to be full"
     world.stores["s1"].fault = lambda guards, operations: None

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from dkronpy.agent.watchdog.alarms import Fault
 from dkronpy.agent.watchdog.standstill import ALARM, LASTING, OVER, TAKE_OVER, Standstill, StandstillReporter
 from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.keys import Keys, encode
@@ -21,7 +22,7 @@ from tests.support.memory_store import MemoryData, MemoryStore
 SECOND = 10**9
 KEYS = Keys("dkron")
 MINUTE = 60
-DOWN = Standstill("No job starts: the store can't be read. Check the store.")
+DOWN = Standstill(Fault("No job starts: the store can't be read.", "Check the store."))
 
 
 class World:
@@ -121,7 +122,7 @@ async def test_one_server_sends_one_message_and_its_end(world: World) -> None:
     await world.pass_time(30 * MINUTE)
     assert [(by, notification.channel) for by, _, notification in world.messages] == [("s1", "all"), ("s1", "ops")]
     (subject,) = world.messages[0][2].subjects
-    assert subject.outage.detail == DOWN.text
+    assert (subject.outage.title, subject.outage.detail) == (DOWN.fault.title, DOWN.fault.text)
     ended = world.now()
     world.all_see(None)
     await world.pass_time(OVER - 10)
@@ -204,14 +205,14 @@ async def test_a_server_that_is_cut_off_stays_silent(world: World) -> None:
 
 async def test_a_leader_that_decides_nothing_does_not_report_itself(world: World) -> None:
     world.leader = "s1"
-    world.all_see(Standstill("s1 decides nothing. Restart it.", "s1"))
+    world.all_see(Standstill(Fault("s1 decides nothing.", "Restart it."), "s1"))
     await world.pass_time(10 * MINUTE)
     assert {by for by, _, _ in world.messages} == {"s2"}
 
 
 async def test_a_single_server_reports_itself(world: World) -> None:
     del world.servers["s1"], world.servers["s2"]
-    world.all_see(Standstill("s3 decides nothing. Restart it.", "s3"))
+    world.all_see(Standstill(Fault("s3 decides nothing.", "Restart it."), "s3"))
     await world.pass_time(2 * MINUTE)
     assert {by for by, _, _ in world.messages} == {"s3"}
 
@@ -224,7 +225,7 @@ async def test_ignores_foreign_events(world: World) -> None:
 
 
 async def test_the_end_names_what_people_were_told_even_if_the_reason_changes(world: World) -> None:
-    world.all_see(Standstill("s3 leads, but does not start all jobs. Restart it.", "s3"))
+    world.all_see(Standstill(Fault("s3 leads, but does not start all jobs.", "Restart it."), "s3"))
     await world.pass_time(30 * MINUTE)
     world.all_see(DOWN)
     await world.pass_time(MINUTE)

@@ -12,7 +12,7 @@ from dkronpy.agent import status
 from dkronpy.agent.status import log_cluster, log_node
 from dkronpy.api.job_json import JobJson
 from dkronpy.catalog.keys import encode
-from dkronpy.model.execution import Execution, Reason, State, Trigger
+from dkronpy.model.execution import Execution, Obstacle, Reason, State, Trigger
 from dkronpy.model.job import Job
 from dkronpy.model.order import ExecutionStatus
 from dkronpy.model.records import TriggerRecord
@@ -57,7 +57,7 @@ async def test_the_log_has_runs_in_flight_waiting_ones_and_those_to_come(
         places = {"decided": before, "started": before, "concurrency_group": "db"}
         await node.fly(Execution("often", NOW - number, 1, f"n{number}", State.RUNNING, **places))
     await node.fly(Execution("by-hand", NOW - 3, 1, "n1", decided=NOW))
-    full = {"reason": Reason.GROUP_FULL, "error": "no free place in db"}
+    full = {"reason": Reason.GROUP_FULL, "obstacle": Obstacle(full_groups=("db",))}
     await node.fly(Execution("hourly", NOW - 4, state=State.QUEUED, decided=before, **full))
     await node.fly(Execution("hourly", NOW - 5, 2, "n3", State.QUEUED, decided=NOW, not_before=NOW + SECOND))
     later = TriggerRecord(NOW + 5 * SECOND, Trigger.FILE, asked=NOW)

@@ -47,7 +47,7 @@ class World:
     @property
     def standstill(self) -> str:
         found = self.watchdog._find_standstill()
-        return "" if found is None else found.text
+        return "" if found is None else found.fault.text
 
 
 @pytest.fixture

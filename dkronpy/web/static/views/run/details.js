@@ -13,7 +13,7 @@ import { Why } from '../../parts/why.js';
 export function ExecutionDetails({ run, job, zone }) {
   const name = run.job_name;
   const definition = useDefinition(run, job);
-  const earlier = run.reason === 'overlap' && /^run (\d+) /.exec(run.error)?.[1];
+  const earlier = run.earlier_run_id;
   const outdated = definition && job && definition !== job;
   return html`<${Facts} facts=${[
     ['Job', html`<a href=${href(['jobs', name])}>${name}</a>`],
