@@ -24,8 +24,8 @@ class Usage(msgspec.Struct, frozen=True, gc=False, array_like=True):
         return Usage(self.cpu + other.cpu, max(self.max_memory or 0, other.max_memory or 0) or None)
 
 
-# ---- The runs of parents that have started a run. In its own module, because the runner must not load the checks of a
-# job's dependencies.
+# ---- The runs of parents that have started a run. They are here because the runner must not load the checks of a job's
+# dependencies.
 
 
 class ParentRun(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
