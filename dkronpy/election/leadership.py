@@ -13,6 +13,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Sequence
+from itertools import count
 from typing import Protocol
 
 from dkronpy.catalog.keys import Keys, encode
@@ -279,26 +280,28 @@ class Leadership:
             raise Deposed(f"the current runs can't be written back to the store: {error}") from error
 
     async def _renew_lease(self, epoch: Versioned[Epoch]) -> None:
-        """Renew the lease while leading. Raises Deposed."""
+        """Renew the lease while leading. Raises Deposed once the store has confirmed nothing for `STEP_DOWN`.
+
+        That time counts from the store's answers. A slow store is as slow for the next leader, and a change of leaders
+        only adds to its load. What must count from the requests is the permission to start runs: `holds_lease`."""
         guards = [Guard(self._keys.epoch(), epoch.revision)]
-        number = 0
-        while True:
-            number += 1
+        confirmed = time.monotonic()
+        for number in count(1):
             record = Put(self._keys.lease(), encode(Lease(epoch.value.epoch, number)))
             begun = time.monotonic()
             try:
-                async with asyncio.timeout(max(self._renewed + STEP_DOWN - begun, 0)):
+                async with asyncio.timeout(max(confirmed + STEP_DOWN - begun, 0)):
                     await self._store.commit(guards, [record])
-                self._renewed = begun
             except Conflict:
                 raise Deposed(f"epoch {epoch.value.epoch} has ended") from None
             except (StoreError, TimeoutError) as error:
-                if time.monotonic() - self._renewed >= STEP_DOWN:
+                if time.monotonic() - confirmed >= STEP_DOWN:
                     why = str(error) or "the store does not answer"
                     raise Deposed(f"the lease could not be renewed for {STEP_DOWN:.0f} s: {why}") from error
                 await asyncio.sleep(RENEWAL / 5)
-                continue
-            await asyncio.sleep(RENEWAL)
+            else:
+                self._renewed, confirmed = begun, time.monotonic()
+                await asyncio.sleep(max(begun + RENEWAL - confirmed, 0))
 
     async def _outbid(self, held: Versioned[Epoch], seen: int) -> Versioned[Epoch] | None:
         """Claim above the epoch that a node has seen. Return None if this server no longer leads."""

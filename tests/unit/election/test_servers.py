@@ -75,6 +75,40 @@ def test_late_messages_do_not_change_the_leader(seed: int) -> None:
     run(main())
 
 
+@pytest.mark.parametrize(("commit", "least"), [(1.4, 1.0), (2.0, 0.4)])
+def test_a_slow_store_does_not_change_the_leader(commit: float, least: float) -> None:
+    """`commit` is the seconds of a commit, `least` the part of the time in which the leader lets nodes start runs."""
+
+    async def main() -> None:
+        servers = Servers("s1", "s2", "s3")
+        first = await servers.wait_for_leader()
+        for server in servers.servers.values():
+            server.store.latency = lambda: commit / 2
+        await asyncio.sleep(30)
+        assert len(servers.terms) == 1
+        await first.kill()
+        leader = await servers.wait_for_leader()
+        await asyncio.sleep(5)
+        leads = [await asyncio.sleep(0.1, leader.leads) for _ in range(300)]
+        assert len(servers.terms) == 2
+        assert sum(leads) >= least * len(leads)
+        await servers.close()
+
+    run(main())
+
+
+def test_a_leader_steps_down_if_the_store_does_not_answer() -> None:
+    async def main() -> None:
+        servers = Servers("s1", "s2", "s3")
+        leader = await servers.wait_for_leader()
+        leader.store.latency = lambda: 20
+        assert 2 <= await servers.until(lambda: not leader.leadership.epoch, 5) < 3.1
+        assert await servers.until(servers.leader, 5) > 1.5
+        await servers.close()
+
+    run(main())
+
+
 def test_a_leader_whose_messages_are_lost_is_replaced() -> None:
     async def main() -> None:
         servers = Servers("s1", "s2", "s3")
