@@ -14,6 +14,7 @@ import struct
 import subprocess
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Final, NamedTuple, TypeVarTuple
@@ -268,13 +269,11 @@ def reopen_pipe(members: Sequence[Process], inode: int) -> int:
     wanted = f"pipe:[{inode}]"
     for process in members:
         directory = Path(f"/proc/{process.pid}/fd")
-        try:
+        with suppress(FileNotFoundError, ProcessLookupError, PermissionError):  # it has ended or changed its user
             for name in sorted(os.listdir(directory), key=int):
-                path = directory / name
-                if os.readlink(path) == wanted:
-                    return os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
-        except (FileNotFoundError, ProcessLookupError, PermissionError):
-            continue  # the process has ended or changed its user
+                with suppress(FileNotFoundError):  # it has just closed this descriptor
+                    if os.readlink(directory / name) == wanted:
+                        return os.open(directory / name, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
     return -1
 
 

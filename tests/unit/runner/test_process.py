@@ -68,3 +68,17 @@ def test_a_name_with_parentheses_and_spaces():
         assert found is not None
         assert found.parent == os.getpid()
         child.communicate(b"\n")
+
+
+def test_a_pipe_is_reopened_although_the_process_closes_another_descriptor(monkeypatch: pytest.MonkeyPatch):
+    with subprocess.Popen(["sh", "-c", "exec <&-; echo closed; kill -STOP $$"], stdout=subprocess.PIPE) as child:
+        try:
+            assert child.stdout.readline() == b"closed\n"
+            inode = os.fstat(child.stdout.fileno()).st_ino
+            with monkeypatch.context() as patch:
+                patch.setattr(os, "listdir", lambda _: ["0", "1"])  # as they were before it closed its input
+                pipe = process.reopen_pipe([find(child.pid)], inode)
+        finally:
+            child.kill()
+    with open(pipe) as reopened:
+        assert os.fstat(reopened.fileno()).st_ino == inode
