@@ -14,7 +14,7 @@ from aiohttp import web
 
 from dkronpy.model.execution import State
 from dkronpy.model.order import Ended, Grown, Key, Started
-from tests.integration.runner.conftest import Agent, fifo, release, until
+from tests.integration.runner.conftest import Agent, fifo, release
 
 SECRET = "hunter2,B=\"'x"
 DIGEST = hashlib.sha256(SECRET.encode()).hexdigest()
@@ -84,16 +84,13 @@ async def test_the_next_runner_masks_secrets_too(agent: Agent):
     assert holders(agent) == []
 
 
-@pytest.mark.parametrize("key", ["", r"""DKRON_RUN_KEY="$(printf '\377')" """])
-async def test_output_is_left_out_if_the_next_runner_can_not_mask_it(agent: Agent, key: str):
-    wait = f"read wait < {fifo(agent)}"
-    command = f"""exec env -i A="$A" {key} sh -c '{wait}; echo "$A"; touch {agent.spool}/done; {wait}' """
+@pytest.mark.parametrize("variable", ["", r"""DKRON_RUN_KEY="$(printf '\377')" """])
+async def test_output_is_left_out_if_the_next_runner_can_not_mask_it(agent: Agent, variable: str):
+    command = f"""exec env -i A="$A" {variable} sh -c 'echo ready; read wait < {fifo(agent)}; echo "$A"' """
     key = await start(agent, command, env="A={{secret: db}}")
-    os.kill(agent.runner.pid, signal.SIGKILL)
-    await agent.lost.wait()
+    await agent.until(lambda: agent.heard(Grown, key))  # the process has its new environment
+    await agent.kill_runner()
     await agent.connect()
-    release(agent)
-    await until((agent.spool / "done").exists)
     release(agent)
     await agent.end(key)
     assert b"hunter2" not in agent.output(key)
