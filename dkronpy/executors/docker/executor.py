@@ -154,8 +154,6 @@ _AWAY: Final = 300
 _ASK_EVERY: Final = 1.0
 _KILLED: Final = 137
 """The exit code after SIGKILL."""
-_OOM_WITHIN: Final = 2.0
-"""How long (seconds) Docker may take to notice that a container had run out of memory."""
 
 
 class Docker(Executor[DockerOptions]):
@@ -234,22 +232,21 @@ class Docker(Executor[DockerOptions]):
                 await engine.call("POST", f"{path}/wait")
             state = await _state(engine, path)
             if not state["Running"]:
-                killed = state["ExitCode"] == _KILLED and not self._ending
-                if killed and self.options.mem_limit and not state.get("OOMKilled"):
-                    await asyncio.sleep(_OOM_WITHIN)
-                    with suppress(EngineError):  # somebody may have removed the container
-                        state = await _state(engine, path)
                 return state
             print("dkron: the engine was restarted: some output may be missing here")
             output = await _attach(engine, path)
 
     def _result(self, state: dict[str, Any]) -> int:
-        """Return the exit code. Raises Failed if the container was killed for its memory."""
-        code = int(state["ExitCode"])
+        """Return the exit code. Raises Failed if the container was killed for its memory.
+
+        The engine may never learn of that: it starts to listen for the kernel's notice after the container has started,
+        and may handle the container's end first."""
+        code, limit = int(state["ExitCode"]), self.options.mem_limit
+        used = f"more memory than its mem_limit of {format_size(limit)}" if limit else "too much memory"
         if code and state.get("OOMKilled"):
-            limit = self.options.mem_limit
-            reason = f"more memory than its mem_limit of {format_size(limit)}" if limit else "too much memory"
-            raise Failed(f"a process was killed because the container used {reason}", code)
+            raise Failed(f"a process was killed because the container used {used}", code)
+        if code == _KILLED and limit and not self._ending:
+            raise Failed(f"a process was killed, probably because the container used {used}", code)
         return code
 
 

@@ -3,17 +3,37 @@
 from __future__ import annotations
 
 import asyncio
+import time
 
 import pytest
 
+from dkronpy.executors import Failed
 from tests.support.docker import needs_docker, shell
+from tests.support.processes import until
 
 pytestmark = needs_docker
 
 
-async def test_limits(run):
-    message = "a process was killed because the container used more memory than its mem_limit of 10MB"
-    assert await run(command="tail, /dev/zero", mem_limit="10MB") == (137, message)
+async def test_a_container_that_runs_out_of_memory_says_so(engine, start, tmp_path):
+    """The container goes on until the engine has noticed."""
+    command = "while [ ! -e /x/go ]; do tail /dev/zero; done; exit 137"
+    begun = time.time()
+    running = start(command=shell(command), mem_limit="10MB", volumes=f"{tmp_path}:/x")
+
+    def noticed():
+        return engine.call("GET", "/events", since=begun, until=time.time(), filters='{"event": ["oom"]}')
+
+    await asyncio.to_thread(until, noticed, 60, "the engine notices that memory ran out")
+    (tmp_path / "go").touch()
+    with pytest.raises(Failed, match="killed because the container used more memory than its mem_limit of 10MB") as end:
+        await running.task
+    assert end.value.exit_code == 137
+
+
+async def test_memory_is_the_likely_reason_of_a_kill_that_the_engine_does_not_explain(run):
+    message = "a process was killed, probably because the container used more memory than its mem_limit of 10MB"
+    assert await run(command=shell("exit 137"), mem_limit="10MB") == (137, message)
+    assert await run(command=shell("exit 137")) == (137, "")
 
 
 @pytest.mark.parametrize(
