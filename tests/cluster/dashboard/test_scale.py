@@ -1,12 +1,11 @@
 """The dashboard with ten thousand jobs and a steady stream of runs: what its views show, the size of the first load,
-and the memory of a page that is left open for 20 s, or for ten minutes with --full.
+and the memory of a page that is left open for 20 updates, or for 3,000 (about ten minutes) with --full.
 
 `bench/dashboard_bench.py` measures how quick the views are.
 """
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Generator
 
 import pytest
@@ -21,9 +20,19 @@ Record = Callable[[str, object], None]
 EXECUTIONS = 20_000
 RATE = 50
 """Runs per second."""
-WATCHED = 600 if FULL else 20
+UPDATES = 3000 if FULL else 20
 WEIGHT = 250_000
 """Bytes of the first load, compressed."""
+NEWEST = "document.querySelector('.table .name').innerText"
+HOLD_TIMERS = """
+const later = setTimeout;
+window.timers = [];
+window.setTimeout = (action, delay) => (delay >= 1000 ? -timers.push(action) : later(action, delay));
+"""
+SLOW_RESPONSES = """
+const quick = fetch;
+window.fetch = (...request) => new Promise((wake) => setTimeout(wake, 500)).then(() => quick(...request));
+"""
 
 
 @pytest.fixture(scope="module")
@@ -64,19 +73,43 @@ def test_first_load_is_light(large: str, browser: Browser, record_property: Reco
     assert all("uplot.js" not in name and "/later/" not in name for name, _ in files)
 
 
-@pytest.mark.timeout(600 + 2 * WATCHED)
-def test_a_page_that_is_left_open_needs_no_more_memory(large: str, browser: Browser, record_property: Record) -> None:
+def open_runs(origin: str, browser: Browser) -> None:
+    """Open the list of runs, which then reloads only in `update`."""
     browser.open("about:blank")
-    browser.open(f"{large}/ui/#/runs")
+    browser.open(f"{origin}/ui/#/runs")
     browser.find(".table .state", "Running")
-    rows = "return document.querySelector('.table .name').closest('tr').innerText"
-    first = browser.script(rows)
-    time.sleep(3)  # until the page has loaded everything
-    before, nodes_before = browser.memory()
-    time.sleep(WATCHED)
-    after, nodes_after = browser.memory()
+    browser.script(HOLD_TIMERS)
+
+
+def update(browser: Browser, times: int) -> None:
+    """Let the list reload without its pauses, until it has shown a new run so many times."""
+    for _ in range(times):
+        shown = browser.script(f"return {NEWEST}")
+        browser.until(f"timers.splice(0).forEach((action) => action()), {NEWEST} !== {shown!r}")
+
+
+def memory_at_rest(browser: Browser) -> tuple[int, int]:
+    """Return the least of several measurements: an update that is still under way adds to some."""
+    return min(browser.memory() for _ in range(3))
+
+
+def test_runs_are_updated_although_a_response_takes_longer_than_the_pause(large: str, browser: Browser) -> None:
+    open_runs(large, browser)
+    browser.script(SLOW_RESPONSES)
+    update(browser, 2)
+    assert browser.complaints() == []
+
+
+@pytest.mark.timeout(600 + UPDATES)
+def test_a_page_that_is_left_open_needs_no_more_memory(large: str, browser: Browser, record_property: Record) -> None:
+    open_runs(large, browser)
+    while browser.script("return document.querySelectorAll('.table tbody').length") < 100:
+        update(browser, 1)
+    update(browser, 5)  # the browser compiles the code that it runs often
+    before, nodes_before = memory_at_rest(browser)
+    update(browser, UPDATES)
+    after, nodes_after = memory_at_rest(browser)
     record_property("heap and nodes", [(before, nodes_before), (after, nodes_after)])
-    assert browser.script(rows) != first, "the page was updated"
-    assert after - before < 2_000_000, f"{before:,} bytes became {after:,}"
+    assert after - before < 1_000_000, f"{before:,} bytes became {after:,}"
     assert nodes_after - nodes_before < 3000, f"{nodes_before:,} nodes became {nodes_after:,}"
     assert browser.complaints() == []

@@ -5,6 +5,7 @@ import { token } from './session.js';
 /**
  * {data, error, reload}. `fetcher(signal)` runs when a value in `keys` changes and on `reload`. An older response never
  * replaces a newer one, and the old data stays until the new data has arrived. `change(edit)` changes the data in place.
+ * `refresh` is a `reload` that waits for a running request: if events keep coming, a slow one would otherwise never end.
  */
 export function useLoad(fetcher, keys) {
   const [state, setState] = useState({ data: null, error: null });
@@ -28,7 +29,11 @@ export function useLoad(fetcher, keys) {
     if (running.current) running.current.outdated = true; // what is being loaded may be older than this change
     setState((old) => (old.data === null ? old : { ...old, data: edit(old.data) }));
   };
-  return { ...state, reload: load, change };
+  const refresh = () => {
+    if (running.current) running.current.outdated = true;
+    else load();
+  };
+  return { ...state, reload: load, refresh, change };
 }
 
 /** A function that calls `action` at most every `pause` ms, the last time after the last call. */

@@ -1,5 +1,5 @@
 // Pages of executions, newest first, by the server's cursors.
-import { html, useEffect, useState } from '../lib.js';
+import { html, useEffect, useRef, useState } from '../lib.js';
 import { ask } from '../core/api.js';
 import { useLoad } from '../core/load.js';
 import { limitsOf } from '../core/period.js';
@@ -14,7 +14,11 @@ export function RunPages({ path, query, beat, withJob = false, zone = '' }) {
   const key = JSON.stringify([path, query]);
   useEffect(() => setCursors([]), [key]);
   const cursor = cursors.at(-1) ?? '';
-  const page = useLoad((signal) => fetchPage(path, { ...query, cursor }, signal), [key, cursor, cursor ? 0 : beat]);
+  const page = useLoad((signal) => fetchPage(path, { ...query, cursor }, signal), [key, cursor]);
+  const firstBeat = useRef(beat);
+  useEffect(() => {
+    if (beat !== firstBeat.current && !cursor) page.refresh();
+  }, [beat]);
   return html`${page.error && html`<${Failure} error=${page.error} />`}
     ${page.data && html`<${Card} flush title="">
       ${page.data.runs.length ? html`<${RunsTable} runs=${page.data.runs} withJob=${withJob} withDelay=${Boolean(query.late)} zone=${zone} />` : html`<${Empty}>${page.data.next ? 'No match on this page; older ones may match.' : 'No matching runs.'}<//>`}
