@@ -78,6 +78,7 @@ class Nats(Publisher[NatsOptions]):
 
         options = self.options
         client = Client()
+        self.open.push_async_callback(client.close)  # a WebSocket has a session even if it can't connect
         try:
             await client.connect(
                 url,
@@ -92,7 +93,6 @@ class Nats(Publisher[NatsOptions]):
         except Error as error:
             raise ConnectionError(_said(error)) from None
         self._broken = asyncio.get_running_loop().create_future()
-        self.open.push_async_callback(client.close)
         return client
 
     def _break(self, error: Exception) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import subprocess
 import sys
 from urllib.parse import quote
@@ -101,3 +102,10 @@ async def test_a_broken_connection(run, server, monkeypatch):
         Failed, match=r"the connection broke \(it closed the connection\): the message may have arrived"
     ):
         await run("nats", url=server.address, subject="a")
+
+
+@pytest.mark.filterwarnings("ignore:parameter 'timeout' of type 'float':DeprecationWarning")  # in nats-py
+async def test_a_websocket_that_is_refused_leaves_no_session_open(run, closed_port):
+    with pytest.raises(Failed, match=f"^no connection to 127.0.0.1:{closed_port} "):
+        await run("nats", url=f"ws://127.0.0.1:{closed_port}", subject="s", message="m")
+    gc.collect()  # an open session warns
