@@ -25,8 +25,8 @@ _RUN = """
 import sys
 from pathlib import Path
 from dkronpy.executors import __main__
-from dkronpy.executors.kubernetes import account, following
-account.FOLDER = Path(sys.argv[1])
+from dkronpy.executors.kubernetes import following, options
+options.FOLDER = Path(sys.argv[1])
 following._FIRST_RENEWAL = 0
 following._LOST = 1
 following._OFTEN = 1
