@@ -5,9 +5,11 @@ from __future__ import annotations
 import gc
 import os
 import signal
+import sys
 from collections.abc import Generator
 from typing import Any
 
+import aiohttp
 import hypothesis
 import pytest
 
@@ -75,6 +77,25 @@ def left_open() -> Generator[None]:
     yield
     if _open_files() > before:
         gc.collect()
+
+
+@pytest.fixture(autouse=True)
+def left_sessions() -> Generator[None]:
+    """Fail the test that leaves a session of aiohttp open. Without connections it has no open file, and its own warning
+    would fail whichever test runs when it is collected."""
+    begin, sessions = aiohttp.ClientSession.__init__, list[tuple[aiohttp.ClientSession, str]]()
+
+    def noted(session: aiohttp.ClientSession, *arguments: Any, **options: Any) -> None:
+        begin(session, *arguments, **options)
+        sessions.append((session, sys._getframe(1).f_code.co_filename))
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(aiohttp.ClientSession, "__init__", noted)
+        yield
+    unclosed = [(session, file) for session, file in sessions if not session.closed]
+    for session, _ in unclosed:
+        session.detach()  # so that it doesn't warn later
+    assert not unclosed, "the test has left sessions open"
 
 
 @pytest.fixture(autouse=True, scope="module")
