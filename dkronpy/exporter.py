@@ -78,7 +78,7 @@ class Exporter:
 
     def _to_rows(self, page: Sequence[JobFigures]) -> dict[str, tuple[tuple[int, int], JobRow]]:
         """Return the rows of a page. Reuses rows whose figures have not changed."""
-        found: dict[str, tuple[tuple[int, int], JobRow]] = {}
+        rows: dict[str, tuple[tuple[int, int], JobRow]] = {}
         for of in page:
             held = self._rows.get(of.job)
             if held is None or held[0] != of.figures.age:
@@ -87,8 +87,8 @@ class Exporter:
                     of.figures.age,
                     JobRow(of.job, of.success, of.failed, of.figures, of.last, values, dsari_name=of.dsari_name),
                 )
-            found[of.job] = held
-        return found
+            rows[of.job] = held
+        return rows
 
     def _text_of_rows(self) -> bytes:
         text = self._text

@@ -84,12 +84,12 @@ def check_access(request: web.Request, need: Need, mirror: Mirror) -> None:
     if need is Need.NOTHING or access.allows(Need.ADMIN):
         return
     name = request.match_info.get("job", "")
-    held = mirror.jobs.get(name)
+    stored = mirror.jobs.get(name)
     if not access.allows(need):  # for any job, so that the response doesn't tell whether this one exists
         raise forbidden(need)
-    if not name or (held is None and need is Need.EDIT):  # the handler checks the job that it creates
+    if not name or (stored is None and need is Need.EDIT):  # the handler checks the job that it creates
         return
-    job = None if held is None else held.value
+    job = None if stored is None else stored.value
     if not access.allows(Need.VIEW, name, job):
         if request.method == "PUT" and need is Need.EDIT:
             return  # the handler answers as for a new job that the caller may not create
@@ -148,7 +148,7 @@ class Visibility:
         if self.unlimited:
             return self._mirror.jobs
         if self._jobs is None:
-            self._jobs = {name: held for name, held in self._mirror.jobs.items() if self.sees(name)}
+            self._jobs = {name: stored for name, stored in self._mirror.jobs.items() if self.sees(name)}
         return self._jobs
 
     @property
@@ -178,8 +178,8 @@ class Visibility:
 
     def sees_parent(self, job: str, parent: str) -> bool:
         """Whether the caller may know that a job has this parent. Their own job may have one that they don't see."""
-        held = self._mirror.jobs.get(job)
-        return self.sees(parent) or (held is not None and parent in held.value.parents and self.sees(job))
+        stored = self._mirror.jobs.get(job)
+        return self.sees(parent) or (stored is not None and parent in stored.value.parents and self.sees(job))
 
     def hidden_dependents(self, name: str) -> frozenset[str]:
         """Return the names of the job's dependents that the caller may not see."""
@@ -197,17 +197,17 @@ class Visibility:
         return self.unlimited or job is None or self.access.allows(Need.VIEW, job.name, job)
 
     def allows(self, need: Need, name: str) -> bool:
-        held = self._mirror.jobs.get(name)
-        return self.access.allows(need, name, None if held is None else held.value)
+        stored = self._mirror.jobs.get(name)
+        return self.access.allows(need, name, None if stored is None else stored.value)
 
     def update(self, names: Iterable[str]) -> None:
         """Take notice of jobs that have changed."""
         if self._jobs is None:
             return
         for name in names:
-            held = self._mirror.jobs.get(name)
-            if held is not None and self.sees(name):
-                self._jobs[name] = held
+            stored = self._mirror.jobs.get(name)
+            if stored is not None and self.sees(name):
+                self._jobs[name] = stored
             else:
                 self._jobs.pop(name, None)
 
@@ -222,10 +222,10 @@ class Visibilities:
 
     def of(self, request: web.Request) -> Visibility:
         access = caller(request).access
-        found = self._known.get(access)
-        if found is None:
-            found = self._known[access] = Visibility(self._mirror, access)
-        return found
+        visibility = self._known.get(access)
+        if visibility is None:
+            visibility = self._known[access] = Visibility(self._mirror, access)
+        return visibility
 
     def _changed(self, changes: Sequence[Change]) -> None:
         if names := {change.name for change in changes if change.kind == "jobs"}:
@@ -261,8 +261,8 @@ class PerVisibility(Generic[_Kept]):
         if visibility.unlimited:
             return self._shared
         now = time.monotonic()
-        _, found = self._kept.pop(visibility, None) or (now, self._make(visibility))
-        self._kept[visibility] = now, found
+        _, made = self._kept.pop(visibility, None) or (now, self._make(visibility))
+        self._kept[visibility] = now, made
         while self._kept[oldest := next(iter(self._kept))][0] < now - IDLE:
             self._kept.pop(oldest)[1].close()
-        return found
+        return made

@@ -154,8 +154,8 @@ class TokenRoutes:
 
     @needs(Need.ADMIN)
     async def all(self, request: web.Request) -> web.Response:
-        held = sorted(self._mirror.tokens.items())
-        return answer(request, [self._shape(name, token.value) for name, token in held if not token.value.revoked])
+        stored = sorted(self._mirror.tokens.items())
+        return answer(request, [self._shape(name, token.value) for name, token in stored if not token.value.revoked])
 
     @needs(Need.ADMIN)
     async def create(self, request: web.Request) -> web.Response:

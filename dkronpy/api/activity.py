@@ -98,23 +98,23 @@ class ActivityRoutes:
     async def _page(self, query: AuditQuery, visibility: Visibility, limit: int) -> tuple[list[Found], str]:
         """Return the newest acts that the caller may see, at most `limit`, and a cursor if there may be more."""
         size = limit + 1 if visibility.unlimited else max(limit + 1, MAX_LIMIT)
-        found: list[Found] = []
+        page: list[Found] = []
         for _ in range(_PARTS):
             part = await self._newest(query, size)
-            found += [(id, act) for id, act in part if sees_act(visibility, act)]
-            if len(found) > limit:
-                return found[:limit], found[limit - 1][0]
+            page += [(id, act) for id, act in part if sees_act(visibility, act)]
+            if len(page) > limit:
+                return page[:limit], page[limit - 1][0]
             if len(part) < size:
-                return found, ""
+                return page, ""
             query = msgspec.structs.replace(query, before=part[-1][0])
-        return found, query.before
+        return page, query.before
 
     async def _newest(self, query: AuditQuery, limit: int) -> list[Found]:
         # The store is read first, so that an act which moves to the history meanwhile is found in one of them.
-        found = {id: held.value for id, held in self._mirror.activity.items() if query.matches(id, held.value)}
+        entries = {id: stored.value for id, stored in self._mirror.activity.items() if query.matches(id, stored.value)}
         if (archive := self._history.acts) is not None:
-            found = {**dict(await archive.newest(query, limit)), **found}
-        return [(id, found[id]) for id in sorted(found, reverse=True)[:limit]]
+            entries = {**dict(await archive.newest(query, limit)), **entries}
+        return [(id, entries[id]) for id in sorted(entries, reverse=True)[:limit]]
 
 
 def sees_act(visibility: Visibility, act: AuditEntry) -> bool:

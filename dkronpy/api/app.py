@@ -186,9 +186,9 @@ def _use_current_name(request: web.Request, mirror: Mirror) -> None:
     path = request.match_info
     creates = request.method == "PUT" and len(path) == 1
     if "job" in path and not creates:
-        held = find_job(mirror, path["job"])
-        if held is not None and caller(request).access.allows(Need.VIEW, held.value.name, held.value):
-            path["job"] = held.value.name
+        stored = find_job(mirror, path["job"])
+        if stored is not None and caller(request).access.allows(Need.VIEW, stored.value.name, stored.value):
+            path["job"] = stored.value.name
 
 
 def _public_path(request: web.Request) -> str:
@@ -205,8 +205,8 @@ async def _unrouted(request: web.Request, error: web.HTTPException) -> web.Strea
     path = request.rel_url.raw_path
     if error.status == 404 and len(path) > 1 and path.endswith("/"):
         target = request.rel_url.with_path(path[:-1], encoded=True, keep_query=True)
-        found = await request.app.router.resolve(request.clone(rel_url=target))
-        if found.http_exception is None:
+        route = await request.app.router.resolve(request.clone(rel_url=target))
+        if route.http_exception is None:
             status = 301 if request.method in ("GET", "HEAD") else 307
             return web.Response(status=status, headers={"Location": str(target)})
     if error.status == 404:

@@ -143,10 +143,10 @@ class ApplyRoutes:
                 errors.append((f"jobs.{index}.name", f"{name!r} is also the name of jobs.{places[name]}: keep one"))
                 continue
             places[name] = index
-            held = visibility.jobs.get(name)
+            stored = visibility.jobs.get(name)
             try:
-                job, warnings = _checked(data, held, now, calendars, channels, secrets)
-                plans[name] = self._plan(job, held, warnings, visibility.access)
+                job, warnings = _checked(data, stored, now, calendars, channels, secrets)
+                plans[name] = self._plan(job, stored, warnings, visibility.access)
             except SpecError as error:
                 errors += [(f"jobs.{index}.{field}".rstrip("."), message) for field, message in error.errors]
             if len(errors) >= MAX_ERRORS:
@@ -160,16 +160,16 @@ class ApplyRoutes:
             raise SpecError(errors)
         return plans, parts
 
-    def _plan(self, job: Job, held: Versioned[Job] | None, warnings: list[FieldError], access: Access) -> _Plan:
-        """Return what to do with a job. `held` is the stored job, if the caller may see it. A caller who may write no
-        jobs at all learns what the change would do for somebody who may."""
-        action, why = _action(job, held)
+    def _plan(self, job: Job, current: Versioned[Job] | None, warnings: list[FieldError], access: Access) -> _Plan:
+        """Return what to do with a job. `current` is the stored job, if the caller may see it. A caller who may write
+        no jobs at all learns what the change would do for somebody who may."""
+        action, why = _action(job, current)
         stored = self._mirror.jobs.get(job.name)
         if action != "unchanged" and access.allows(Need.EDIT):
             errors = refusals(access, None if stored is None else stored.value, job)
             if errors:
                 action, why = "refused", str(SpecError([*errors]))
-        return _Plan(job, held, warnings, action, why)
+        return _Plan(job, current, warnings, action, why)
 
     def _exclusions(self, calendars: Mapping[str, Any]) -> Exclusions:
         """Return what the stored calendars exclude, and those that the client will write. Raises SpecError."""
@@ -201,9 +201,9 @@ class ApplyRoutes:
         except EditConflict:
             plan.action, plan.problem = "conflict", "someone else changed it in the meantime; apply again"
         except (JobError, StoreError) as error:
-            found = problem(error)
-            plan.action = "failed" if found.status == 503 else "refused"
-            plan.problem = "; ".join(f"{each.field}: {each.message}" for each in found.errors) or found.detail
+            refusal = problem(error)
+            plan.action = "failed" if refusal.status == 503 else "refused"
+            plan.problem = "; ".join(f"{each.field}: {each.message}" for each in refusal.errors) or refusal.detail
 
     def _row(self, plan: _Plan, exclusions: Exclusions | None) -> AppliedShape:
         """Return what happened, or would happen, to a job. With `exclusions`, include the next fires if its schedule
@@ -226,13 +226,13 @@ class ApplyRoutes:
 
 
 def _checked(
-    data: object, held: Versioned[Job] | None, now: int, calendars: Set[str], channels: Set[str], secrets: Set[str]
+    data: object, stored: Versioned[Job] | None, now: int, calendars: Set[str], channels: Set[str], secrets: Set[str]
 ) -> tuple[Job, list[FieldError]]:
     """Return the job that a decoded object describes, and warnings. Raises SpecError with every problem, including
     unknown fields.
 
     An unknown option that the stored job has, too, is only a warning: earlier versions ignored it."""
-    old = None if held is None else held.value
+    old = None if stored is None else stored.value
     unknown = unknown_fields(Job, data, JOB_FIELDS)
     kept = [(field, message) for field, message in unknown if old is not None and _has_option(old, field)]
     errors = [found for found in unknown if found not in kept]
@@ -255,11 +255,11 @@ def _has_option(job: Job, path: str) -> bool:
     return table == "executor_config" and option in job.executor_config
 
 
-def _action(job: Job, held: Versioned[Job] | None) -> tuple[_Action, str]:
+def _action(job: Job, stored: Versioned[Job] | None) -> tuple[_Action, str]:
     """Return what to do with a job, and why it can't be done."""
-    if held is None:
+    if stored is None:
         return "created", ""
-    old = held.value
+    old = stored.value
     kept = replace(job, since=old.since, created=old.created, source=old.source, removed_from=old.removed_from)
     if kept == old or job.document() == old.document():
         return "unchanged", ""

@@ -141,11 +141,11 @@ async def machine_names() -> frozenset[str]:
     names = {name}
     try:
         async with asyncio.timeout(LOOKUP):
-            found = await asyncio.get_running_loop().getaddrinfo(name, None, flags=socket.AI_CANONNAME)
-        names.update(full for _, _, _, full, _ in found if full)
+            addresses = await asyncio.get_running_loop().getaddrinfo(name, None, flags=socket.AI_CANONNAME)
+        names.update(full for _, _, _, full, _ in addresses if full)
     except (OSError, UnicodeError) as error:
         log.info("the full name of this machine is unknown: %s", error)
-    return frozenset(found.lower().rstrip(".") for found in names)
+    return frozenset(addresses.lower().rstrip(".") for addresses in names)
 
 
 def host_name(host: str) -> str | None:

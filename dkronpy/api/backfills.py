@@ -126,10 +126,10 @@ class BackfillRoutes:
     @needs(Need.VIEW)
     async def all(self, request: web.Request) -> web.Response:
         """Return the newest backfill of each job that has had one, the latest first."""
-        held = ((name, self._newest(job.value)) for name, job in self._context.visibility(request).jobs.items())
-        found = [(name, backfill.value) for name, backfill in held if backfill is not None]
-        found.sort(key=lambda item: -item[1].since)
-        return answer(request, [self._shape(*item) for item in found])
+        stored = ((name, self._newest(job.value)) for name, job in self._context.visibility(request).jobs.items())
+        backfills = [(name, backfill.value) for name, backfill in stored if backfill is not None]
+        backfills.sort(key=lambda item: -item[1].since)
+        return answer(request, [self._shape(*item) for item in backfills])
 
     @needs(Need.VIEW)
     async def get(self, request: web.Request) -> web.Response:
@@ -178,22 +178,22 @@ class BackfillRoutes:
     async def cancel(self, request: web.Request) -> web.Response:
         """Start no more fires. Runs in flight continue."""
         name = request.match_info["job"]
-        held = self._held(name)
-        if progress_of(held.value, state_of(self._mirror, name)).ended:
+        stored = self._held(name)
+        if progress_of(stored.value, state_of(self._mirror, name)).ended:
             raise Problem(409, f"the backfill of job {name!r} has already ended")
         cancelled = await self._services.catalog.backfills.cancel(name, by=by(request))
-        return answer(request, self._shape(name, cancelled or held.value))
+        return answer(request, self._shape(name, cancelled or stored.value))
 
     def _newest(self, job: Job) -> Versioned[Backfill] | None:
         """Return the job's newest backfill, but not one of a deleted job with the same name."""
-        found = self._mirror.backfills.get(job.name)
-        return None if found is None or found.value.since < job.created else found
+        backfill = self._mirror.backfills.get(job.name)
+        return None if backfill is None or backfill.value.since < job.created else backfill
 
     def _held(self, name: str) -> Versioned[Backfill]:
-        found = self._newest(self._context.job(name).value)
-        if found is None:
+        backfill = self._newest(self._context.job(name).value)
+        if backfill is None:
             raise Problem(404, f"job {name!r} has had no backfill")
-        return found
+        return backfill
 
     async def _choose(
         self, job: Job, start: int, end: int, policy: BackfillPolicy, before: Sequence[tuple[int, int]], *, later: bool
@@ -220,21 +220,21 @@ class BackfillRoutes:
     async def _executions(self, name: str, since: int, until: int | None) -> list[Execution]:
         """Return the executions of fires whose group is in this range, and the record before it if it reaches into the
         range."""
-        found: list[Execution] = []
+        executions: list[Execution] = []
         cursor: str | None = None
         query = Query(job=name, since=since, until=until)
         while True:
             page, cursor = await self._context.executions.page(query, limit=_PAGE, cursor=cursor)
-            found += [execution for execution in page if execution.trigger in OF_FIRES]
+            executions += [execution for execution in page if execution.trigger in OF_FIRES]
             if cursor is None:
                 break
         older, _ = await self._context.executions.page(Query(job=name, until=since), limit=1)
-        return found + [execution for execution in older if execution.last > since]
+        return executions + [execution for execution in older if execution.last > since]
 
     def _shape(self, name: str, wanted: Backfill) -> BackfillShape:
         progress = progress_of(wanted, state_of(self._mirror, name))
         in_flight = {
-            held.value.group for held in self._mirror.executions.get(name, {}).values() if of_backfill(held.value)
+            stored.value.group for stored in self._mirror.executions.get(name, {}).values() if of_backfill(stored.value)
         }
         if progress.ended:
             unfinished = progress.started < len(wanted.fires)

@@ -162,7 +162,7 @@ def _prepared(calendar: Calendar, now: int) -> Calendar:
     errors: list[tuple[str, str]] = []
     while True:
         try:
-            found = prepared(calendar, now)
+            ready = prepared(calendar, now)
         except ScheduleError as error:
             errors.append((error.field, str(error)))
             field = error.field.partition(".")[0]
@@ -172,4 +172,4 @@ def _prepared(calendar: Calendar, now: int) -> Calendar:
         else:
             if errors:
                 raise SpecError(errors)
-            return found
+            return ready

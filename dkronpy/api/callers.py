@@ -177,7 +177,7 @@ def _is_refusal(mirror: Mirror, request: web.Request, status: int) -> bool:
         case 404 | 410 if is_use(request) or is_ping(request):
             return True
         case 404 if changes:
-            held = mirror.jobs.get(name := request.match_info.get("job", ""))
-            return held is not None and not caller(request).access.allows(Need.VIEW, name, held.value)
+            stored = mirror.jobs.get(name := request.match_info.get("job", ""))
+            return stored is not None and not caller(request).access.allows(Need.VIEW, name, stored.value)
         case _:
             return False

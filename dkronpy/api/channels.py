@@ -45,8 +45,8 @@ def channel_faults(mirror: Mirror, channels: Channels, settings: Settings) -> li
     """Return a message for each channel to which this server can't send."""
     return [
         f"channel {name} can't send: {fault}"
-        for name, held in sorted(mirror.channels.items())
-        if (fault := channel_fault(name, held.value, channels, settings))
+        for name, stored in sorted(mirror.channels.items())
+        if (fault := channel_fault(name, stored.value, channels, settings))
     ]
 
 
@@ -84,8 +84,8 @@ class ChannelRoutes:
     @needs(Need.SIGN_IN)
     async def all(self, request: web.Request) -> web.Response:
         visibility = self._context.visibility(request)
-        found = sorted(self._mirror.channels.items())
-        return answer(request, [self._shape(name, held.value, visibility) for name, held in found])
+        channels = sorted(self._mirror.channels.items())
+        return answer(request, [self._shape(name, stored.value, visibility) for name, stored in channels])
 
     @needs(Need.SIGN_IN)
     async def get(self, request: web.Request) -> web.Response:
@@ -127,10 +127,10 @@ class ChannelRoutes:
 
     def _held(self, request: web.Request) -> tuple[str, ChannelRecord]:
         name = request.match_info["channel"]
-        held = self._mirror.channels.get(name)
-        if held is None:
+        stored = self._mirror.channels.get(name)
+        if stored is None:
             raise answers.Problem(404, f"there is no channel {name[:80]!r}")
-        return name, held.value
+        return name, stored.value
 
     def _shape(self, name: str, record: ChannelRecord, visibility: Visibility) -> dict[str, Any]:
         """Return a channel as users write it, without its secrets, so that writing it back changes nothing."""
@@ -151,12 +151,12 @@ class ChannelRoutes:
 
 def _rules_for(visibility: Visibility, rules: Sequence[Rule]) -> tuple[Rule, ...]:
     """Return the rules that select a visible job, without the names of other jobs."""
-    found: list[Rule] = []
+    visible: list[Rule] = []
     for rule in rules:
-        if jobs := [held.value for held in visibility.jobs.values() if selects(rule, held.value)]:
+        if jobs := [stored.value for stored in visibility.jobs.values() if selects(rule, stored.value)]:
             named = [name for name in rule.jobs if any(selects(Rule(jobs=(name,)), job) for job in jobs)]
-            found.append(msgspec.structs.replace(rule, jobs=tuple(named)))
-    return tuple(found)
+            visible.append(msgspec.structs.replace(rule, jobs=tuple(named)))
+    return tuple(visible)
 
 
 def _test_message(channel: str, now: int, by: str) -> Notification:

@@ -211,8 +211,8 @@ class ClusterRoutes:
 
     @needs(Need.SIGN_IN)
     async def paused(self, request: web.Request) -> web.Response:
-        held = self._services.mirror.pause
-        return answer(request, pause_shape(None if held is None else held.value))
+        stored = self._services.mirror.pause
+        return answer(request, pause_shape(None if stored is None else stored.value))
 
     @needs(Need.ADMIN)
     async def pause(self, request: web.Request) -> web.Response:
@@ -334,8 +334,8 @@ class SettingsRoutes:
 
     @needs(Need.VIEW_ALL)
     async def get(self, request: web.Request) -> web.Response:
-        held = self._mirror.settings
-        return answer(request, _settings_json(ClusterSettings() if held is None else held.value))
+        stored = self._mirror.settings
+        return answer(request, _settings_json(ClusterSettings() if stored is None else stored.value))
 
     @needs(Need.ADMIN)
     async def put(self, request: web.Request) -> web.Response:

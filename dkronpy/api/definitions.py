@@ -151,8 +151,8 @@ def warnings_of(job: Job) -> list[tuple[str, str]]:
         plain = "quotes" if strange in "“”„‘‚" else "hyphens" if strange in "–—" else "blanks"
         message = f"contains {strange!r}, which programs don't understand: write plain {plain}"
         warnings.append(("executor_config.command", message))
-    if job.executor == SHELL.name and not boolean(config.get("shell") or "false") and (found := shell_syntax(command)):
-        *others, last = (part if part[0].isalpha() else f"'{part}'" for part in found)
+    if job.executor == SHELL.name and not boolean(config.get("shell") or "false") and (syntax := shell_syntax(command)):
+        *others, last = (part if part[0].isalpha() else f"'{part}'" for part in syntax)
         message = (
             f"contains {', '.join(others)}{' and ' * bool(others)}{last}, which only a shell understands: set "
             "executor_config.shell to true, or put plain text in single quotes"
@@ -257,7 +257,7 @@ def batches(
         if (count := more + len(mirror.dependents.get(parent, set()) - jobs.keys())) > MAX_DEPENDENTS
     }
     try:
-        found = generations({name: parents(name) for name in jobs})
+        layers = generations({name: parents(name) for name in jobs})
         for name, job in jobs.items():
             for parent in job.parents:
                 if not (parent in jobs or (parent in stored and sees(name, parent)) or parent in coming):
@@ -272,4 +272,4 @@ def batches(
         raise SpecError([(field(next(name for name in error.path if name in jobs)), str(error))]) from None
     if errors:
         raise SpecError(errors[:MAX_ERRORS])
-    return [names[start : start + _AT_ONCE] for names in found for start in range(0, len(names), _AT_ONCE)]
+    return [names[start : start + _AT_ONCE] for names in layers for start in range(0, len(names), _AT_ONCE)]

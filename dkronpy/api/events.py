@@ -99,10 +99,10 @@ class EventJson:
             case "jobs" if what == "deleted":
                 return encode({"change": what, "name": change.name, "job": None})
             case "jobs" | "states":
-                held = self._mirror.jobs.get(change.name)
-                if held is None:
+                stored = self._mirror.jobs.get(change.name)
+                if stored is None:
                     return None
-                job = self._job_json.body(held, version.hidden)
+                job = self._job_json.body(stored, version.hidden)
                 return b'{"change":"%b","name":%b,"job":%b}' % (what.encode(), encode(change.name), job)
             case "runs" if new is not None and not is_of_deleted_job(self._mirror, new):
                 shape = execution_shape(new, None, with_output=False)
@@ -216,21 +216,21 @@ class Events:
 
     def _takers(self, event: str, job: str = "") -> dict[Visibility, list[Stream]]:
         """Return the clients that take an event, by what they may see."""
-        found: dict[Visibility, list[Stream]] = {}
+        streams: dict[Visibility, list[Stream]] = {}
         for stream, choice in self._readers.items():
             if choice.takes(event, job):
-                found.setdefault(choice.visibility, []).append(stream)
-        return found
+                streams.setdefault(choice.visibility, []).append(stream)
+        return streams
 
     def _overview_readers(self) -> dict[Visibility, list[Stream]]:
         """Return the clients that get the overview, by what they may see. Those who see everything get the same one."""
         everything: Visibility | None = None
-        found: dict[Visibility, list[Stream]] = {}
+        readers: dict[Visibility, list[Stream]] = {}
         for visibility, streams in self._takers("overview").items():
             if visibility.unlimited:
                 everything = visibility = everything or visibility
-            found.setdefault(visibility, []).extend(streams)
-        return found
+            readers.setdefault(visibility, []).extend(streams)
+        return readers
 
     async def _send_overview(self) -> None:
         """Send the overview whenever it changes. Runs until it is cancelled."""

@@ -44,27 +44,27 @@ class ExecutionReader:
         """Return one execution; None if there is none. An execution of a deleted job whose name is in use again is
         found until it has ended, so that it can be killed."""
         until = self.deleted_jobs.until.get(key[0])
-        held = self._mirror.executions.get(key[0], {}).get(key)
-        found = await self._history.get(*key)
-        if held is not None:
-            found = held.value if found is None else _newer(held.value, found)
-        if found is not None and found.state.final and until is not None and deleted(found, until):
+        stored = self._mirror.executions.get(key[0], {}).get(key)
+        execution = await self._history.get(*key)
+        if stored is not None:
+            execution = stored.value if execution is None else _newer(stored.value, execution)
+        if execution is not None and execution.state.final and until is not None and deleted(execution, until):
             return None
-        return found
+        return execution
 
     async def find(self, id: str, job: str | None = None, *, jobs: frozenset[str] | None = None) -> list[Execution]:
         """Return the executions with this id, newest first: of one job, of several, or of all. The id may also be the
         one that the system that ran them uses."""
-        found: list[Execution] = []
+        executions: list[Execution] = []
         key = _parsed(id)
         if key is not None and job is not None:
             execution = await self.get((job, *key))
-            found = [] if execution is None else [execution]
+            executions = [] if execution is None else [execution]
         elif key is not None:
             group, attempt, node = key
             run, _ = await self.newest(Query(group=group, node=node, jobs=jobs))
-            found = [execution for execution in run if execution.attempt == attempt]
-        return found or await self._find_external(id, Query(job=job, jobs=jobs))
+            executions = [execution for execution in run if execution.attempt == attempt]
+        return executions or await self._find_external(id, Query(job=job, jobs=jobs))
 
     async def _find_external(self, id: str, query: Query) -> list[Execution]:
         in_flight = [e for e in self._matching(query) if e.reported and e.reported == id]
@@ -101,20 +101,20 @@ class ExecutionReader:
             place = decode_cursor(stored.cursor)
             end = (-place.group, -place.attempt, place.node, place.job)
             in_flight = [execution for execution in in_flight if newest_first(execution) <= end]
-        found = _merge(in_flight, stored.executions)
-        page = found[:limit]
-        return page, encode_cursor(page[-1]) if len(found) > limit else stored.cursor
+        merged = _merge(in_flight, stored.executions)
+        page = merged[:limit]
+        return page, encode_cursor(page[-1]) if len(merged) > limit else stored.cursor
 
     async def newest(self, query: Query, most: int = sys.maxsize) -> tuple[list[Execution], bool]:
         """Return the newest matching executions, at most `most`, and whether these are all."""
-        found: list[Execution] = []
+        executions: list[Execution] = []
         cursor: str | None = None
-        while len(found) < most:
-            page, cursor = await self.page(query, limit=min(most - len(found), _PAGE), cursor=cursor)
-            found += page
+        while len(executions) < most:
+            page, cursor = await self.page(query, limit=min(most - len(executions), _PAGE), cursor=cursor)
+            executions += page
             if cursor is None:
-                return found, True
-        return found, False
+                return executions, True
+        return executions, False
 
     async def count(self, query: Query) -> int:
         """Return how many executions match."""
@@ -125,8 +125,8 @@ class ExecutionReader:
         if criteria and (query.states is None or State.SKIPPED in query.states):
             # Deleting a job cancels its triggers for later times. Their groups are later than the deletion.
             skipped = msgspec.structs.replace(query, states=frozenset({State.SKIPPED}))
-            found = (await self._history.query(skipped, limit=_MAX_LOOKUPS)).executions
-            less += sum(not criteria.match(execution) for execution in found)
+            records = (await self._history.query(skipped, limit=_MAX_LOOKUPS)).executions
+            less += sum(not criteria.match(execution) for execution in records)
         return await self._history.count(query) + len(in_flight) - less
 
     async def outputs(self, executions: Sequence[Execution], tail: int) -> dict[Key, StoredOutput]:
@@ -175,9 +175,9 @@ class ExecutionReader:
         in_flight = self._mirror.executions
         names = query.jobs if query.job is None else (query.job,)
         for runs in in_flight.values() if names is None else [in_flight[name] for name in names if name in in_flight]:
-            for held in runs.values():
-                if _matches(held.value, query):
-                    yield held.value
+            for stored in runs.values():
+                if _matches(stored.value, query):
+                    yield stored.value
 
 
 def _parsed(id: str) -> tuple[int, int, str] | None:
@@ -189,11 +189,11 @@ def _parsed(id: str) -> tuple[int, int, str] | None:
 
 
 def _merge(in_flight: Sequence[Execution], stored: Sequence[Execution]) -> list[Execution]:
-    found = {execution.key: execution for execution in stored}
+    merged = {execution.key: execution for execution in stored}
     for execution in in_flight:
-        known = found.get(execution.key)
-        found[execution.key] = execution if known is None else _newer(execution, known)
-    return sorted(found.values(), key=newest_first)
+        known = merged.get(execution.key)
+        merged[execution.key] = execution if known is None else _newer(execution, known)
+    return sorted(merged.values(), key=newest_first)
 
 
 def _newer(in_flight: Execution, stored: Execution) -> Execution:

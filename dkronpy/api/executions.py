@@ -135,12 +135,12 @@ class ExecutionRoutes:
     @needs(Need.VIEW)
     async def get_of_any_job(self, request: web.Request) -> web.Response:
         text = request.match_info["execution"]
-        found = await self._executions.find(text, jobs=self._context.visibility(request).names)
-        if not found:
+        matches = await self._executions.find(text, jobs=self._context.visibility(request).names)
+        if not matches:
             raise no_execution(text)
-        if len(jobs := sorted({execution.job for execution in found})) > 1:
+        if len(jobs := sorted({execution.job for execution in matches})) > 1:
             raise Problem(409, f"several jobs have an execution {text[:200]!r}, so name the job: {', '.join(jobs)}")
-        return await self._one(request, found[0])
+        return await self._one(request, matches[0])
 
     async def _one(self, request: web.Request, execution: Execution) -> web.Response:
         tail = output_tail(request, 1)
@@ -172,7 +172,7 @@ class ExecutionRoutes:
     @needs(Need.EDIT)
     async def clear(self, request: web.Request) -> web.Response:
         """Delete the finished executions and reset the counters. Returns 202 if the leader has not done so yet."""
-        held = self._context.job(name := request.match_info["job"])
+        stored = self._context.job(name := request.match_info["job"])
         await self._context.services.catalog.requests.clear(name, by=by(request))
         status = 200
         try:
@@ -180,9 +180,9 @@ class ExecutionRoutes:
                 await self._mirror.without(self._mirror.keys.clear, name)
         except TimeoutError:
             status = 202
-        held = self._mirror.jobs.get(name, held)
-        body = self._context.job_body(request, held)
-        return answer_bytes(request, body, status=status, headers={"ETag": etag(held.revision)})
+        stored = self._mirror.jobs.get(name, stored)
+        body = self._context.job_body(request, stored)
+        return answer_bytes(request, body, status=status, headers={"ETag": etag(stored.revision)})
 
     @needs(Need.VIEW)
     async def stats(self, request: web.Request) -> web.Response:
@@ -221,7 +221,7 @@ class ExecutionRoutes:
         visibility, wanted = self._context.visibility(request), tags(request)
         jobs = visibility.names_with_output if with_output else visibility.names
         if wanted:
-            tagged = {name for name, held in visibility.jobs.items() if wanted.items() <= held.value.tags.items()}
+            tagged = {name for name, stored in visibility.jobs.items() if wanted.items() <= stored.value.tags.items()}
             jobs = frozenset(tagged) if jobs is None else jobs & tagged
         return jobs if job is None or jobs is None else jobs & {job}
 
@@ -232,10 +232,10 @@ class ExecutionRoutes:
 async def found_execution(context: Context, request: web.Request) -> Execution:
     """Return the execution that the path names. Raises Problem 404."""
     job, text = request.match_info["job"], request.match_info["execution"]
-    found = await context.executions.find(text, job)
-    if not found:
+    matches = await context.executions.find(text, job)
+    if not matches:
         raise no_execution(text, job)
-    return found[0]
+    return matches[0]
 
 
 def output_tail(request: web.Request, count: int) -> int:

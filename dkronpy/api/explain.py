@@ -100,29 +100,29 @@ class ExplainRoutes:
     async def explain(self, request: web.Request) -> web.Response:
         """Explain what happens in the second of `at`, or with `minute` anywhere in its minute. The default is the job's
         next fire."""
-        held = self._context.job(request.match_info["job"])
+        stored = self._context.job(request.match_info["job"])
         now = self._services.now()
         at = time(request, "at", None)
         if at is None:
-            at = self._context.job_json.next(held) or now
+            at = self._context.job_json.next(stored) or now
         around = integer(request, "around", 0, most=MAX_AROUND)
-        show = clock_in(_timezone(request) or held.value.timezone, now)
-        name = held.value.name
+        show = clock_in(_timezone(request) or stored.value.timezone, now)
+        name = stored.value.name
         visibility = self._context.visibility(request)
         edits = visibility.edits(await self._services.catalog.jobs.edits(name))
-        found = await self._moments.at(name, edits, at, SECOND)
-        if switch(request, "minute") and found.fire is None and not found.executions:
-            found = await self._moments.at(name, edits, at, MINUTE)
-        told = self._told(name, edits, found, now, show)
-        due = found.fire or (found.executions[0].fire if found.executions else None)
-        asked = self._asked(name, found, show)
+        moment = await self._moments.at(name, edits, at, SECOND)
+        if switch(request, "minute") and moment.fire is None and not moment.executions:
+            moment = await self._moments.at(name, edits, at, MINUTE)
+        told = self._told(name, edits, moment, now, show)
+        due = moment.fire or (moment.executions[0].fire if moment.executions else None)
+        asked = self._asked(name, moment, show)
         if asked and told.verdict is Verdict.NO_FIRE:
             told = Told(Verdict.WILL_RUN, f"it will run, because {asked}")
         elif asked:
             told = told._replace(more=f"{told.more} In addition, {asked}.".strip())
-        words = " ".join(filter(None, (f"{show(due or found.start)}: {told.words}.", told.more)))
-        job, edit = found.job, found.edit
-        shapes = [execution_shape(execution, None, with_output=False) for execution in found.executions]
+        words = " ".join(filter(None, (f"{show(due or moment.start)}: {told.words}.", told.more)))
+        job, edit = moment.job, moment.edit
+        shapes = [execution_shape(execution, None, with_output=False) for execution in moment.executions]
         return answer(
             request,
             ExplanationShape(
@@ -132,17 +132,17 @@ class ExplainRoutes:
                 explanation=words,
                 fire_time=time_or_null(due),
                 next=time_or_null(
-                    self._context.exclusions.next_fire(job, found.schedule, at)
-                    if job is not None and found.schedule is not None
+                    self._context.exclusions.next_fire(job, moment.schedule, at)
+                    if job is not None and moment.schedule is not None
                     else None
                 ),
                 definition=None if job is None else job.document(),
                 definition_since=None if edit is None else rfc3339(edit.since),
                 definition_by=None if edit is None else edit.by,
                 executions=shapes if visibility.allows(Need.OUTPUT, name) else [*map(without_output, shapes)],
-                state=_state(found.run) if found.executions else None,
-                before=await self._before(name, found, around, now, show) if around else [],
-                after=await self._after(held.value, found, around, now, show) if around else [],
+                state=_state(moment.run) if moment.executions else None,
+                before=await self._before(name, moment, around, now, show) if around else [],
+                after=await self._after(stored.value, moment, around, now, show) if around else [],
             ),
         )
 
@@ -166,7 +166,7 @@ class ExplainRoutes:
 
     def _asked(self, name: str, found: Moment, show: Clock) -> str:
         """Describe the triggers for that time whose runs have not started: `anna has asked for a run on …`."""
-        waiting = [held.value for (job, _), held in self._mirror.triggers.items() if job == name]
+        waiting = [stored.value for (job, _), stored in self._mirror.triggers.items() if job == name]
         due = sorted((one for one in waiting if found.start <= one.at < found.end), key=lambda one: one.at)
         return " and ".join(f"{person(one.by)} has asked for a run on {show(one.at)}" for one in due)
 

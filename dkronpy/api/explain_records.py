@@ -75,9 +75,9 @@ class Moments:
 
     async def _recorded(self, name: str, start: int, end: int, fire: int | None) -> list[Execution]:
         """Return the executions of that time, or the shared record of several fires that includes it."""
-        found, _ = await self._executions.page(Query(job=name, since=start, until=end - 1), limit=_PAGE)
-        if found or fire is None:
-            return found
+        executions, _ = await self._executions.page(Query(job=name, since=start, until=end - 1), limit=_PAGE)
+        if executions or fire is None:
+            return executions
         never_ran = frozenset({State.SKIPPED, State.MISSED})
         older, _ = await self._executions.page(Query(job=name, states=never_ran, until=fire), limit=1)
         return [execution for execution in older if execution.last >= fire]
@@ -88,22 +88,22 @@ class Moments:
         schedule = readable_schedule(job)
         following = None if schedule is None else next_fire(job, schedule, end)
         query = Query(job=job.name, since=start - MAX_EARLY, until=None if following is None else following + MAX_EARLY)
-        found, _ = await self._executions.page(query, limit=_PAGE)
-        return [run for run in found if run.reported and start <= run.fire < end]
+        executions, _ = await self._executions.page(query, limit=_PAGE)
+        return [run for run in executions if run.reported and start <= run.fire < end]
 
     async def _backfilled(self, name: str, start: int, end: int) -> list[Execution]:
         """Return the executions with which the job's newest backfill ran fires of that time. Their groups are later:
         the times of the backfill."""
-        held = self._backfills.get(name)
-        if held is None or not any(start <= fire < end for fire in held.value.fires):
+        stored = self._backfills.get(name)
+        if stored is None or not any(start <= fire < end for fire in stored.value.fires):
             return []
-        runs = await self.runs(name, held.value.since, None)
+        runs = await self.runs(name, stored.value.since, None)
         return [one for run in runs for one in run if one.trigger is Trigger.BACKFILL and start <= one.fire < end]
 
     async def runs(self, name: str, since: int, until: int | None) -> list[list[Execution]]:
         """Return the job's runs between two times (ns), newest first."""
-        found, _ = await self._executions.newest(Query(job=name, since=since, until=until))
-        return by_run(found)
+        executions, _ = await self._executions.newest(Query(job=name, since=since, until=until))
+        return by_run(executions)
 
 
 def due_time(execution: Execution) -> int:

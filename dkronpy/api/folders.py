@@ -42,8 +42,8 @@ def folders_by(by: str, names: Iterable[str]) -> Folders:
     if by == "name":
         shared = {prefix for prefix, count in Counter(map(_prefix, names)).items() if count > 1 and prefix}
         return lambda job: (prefix,) if (prefix := _prefix(job.name)) in shared else ()
-    if (found := _BY.get(by)) is not None:
-        return found
+    if (sorter := _BY.get(by)) is not None:
+        return sorter
     if (entry := _METADATA.fullmatch(by)) is not None:
         key = entry[1]
         return lambda job: (value,) if (value := job.metadata.get(key, "")) else ()
@@ -66,11 +66,11 @@ _Test = Callable[[Job], bool]
 def selected(request: web.Request, context: Context) -> list[Versioned[Job]]:
     """Return the jobs that the caller may see and that match all filters in the query, sorted by name. Raises Problem
     400."""
-    found = context.jobs(request)
+    jobs = context.jobs(request)
     tests = [*_texts(request), *_states(request, context.services.mirror)]
     if words := request.query.get("search", "").lower().split():
         tests.append(lambda job: _has_all(context.job_json.text(job), words))
-    return [held for held in found if all(test(held.value) for test in tests)] if tests else found
+    return [stored for stored in jobs if all(test(stored.value) for test in tests)] if tests else jobs
 
 
 def _texts(request: web.Request) -> list[_Test]:
@@ -149,13 +149,13 @@ class FolderRoutes:
         sorters = {
             by: folders_by(by, self._context.visibility(request).jobs) for by in request.query.getall("by", ("name",))
         }
-        jobs = [held.value for held in selected(request, self._context)]
+        jobs = [stored.value for stored in selected(request, self._context)]
         broken = [job for job in jobs if job.name in self._outages]
-        found: dict[str, list[FolderShape]] = {}
+        folders: dict[str, list[FolderShape]] = {}
         for by, sorter in sorters.items():
-            found[by] = _folders(_counts(jobs, sorter), _counts(broken, sorter))
+            folders[by] = _folders(_counts(jobs, sorter), _counts(broken, sorter))
             await asyncio.sleep(0)  # lets other tasks get a turn
-        return answer(request, found)
+        return answer(request, folders)
 
 
 def _counts(jobs: Iterable[Job], sorter: Folders) -> Counter[str]:

@@ -69,12 +69,12 @@ class GraphRoutes:
     async def all(self, request: web.Request) -> web.Response:
         """Return all jobs that have parents or dependents."""
         visibility = self._context.visibility(request)
-        found = (
+        jobs = (
             name
-            for name, held in visibility.jobs.items()
-            if held.value.dependency is not None or self._children(name, visibility)
+            for name, stored in visibility.jobs.items()
+            if stored.value.dependency is not None or self._children(name, visibility)
         )
-        return answer(request, self._graph(found, visibility))
+        return answer(request, self._graph(jobs, visibility))
 
     @needs(Need.VIEW)
     async def around(self, request: web.Request) -> web.Response:
@@ -120,12 +120,12 @@ class GraphRoutes:
 
 def _reached(name: str, neighbours: Callable[[str], Collection[str]]) -> set[str]:
     """Return the job and all jobs that can be reached from it."""
-    found, wave = {name}, [name]
+    reached, wave = {name}, [name]
     for job in wave:
-        new = [other for other in neighbours(job) if other not in found]
-        found.update(new)
+        new = [other for other in neighbours(job) if other not in reached]
+        reached.update(new)
         wave += new
-    return found
+    return reached
 
 
 def counting(job: Job, state: JobState, now: int) -> list[ParentRun]:

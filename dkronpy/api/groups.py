@@ -110,7 +110,7 @@ class GroupRoutes:
 
     def _names(self, visibility: Visibility) -> set[str]:
         """Return the names of the groups that are defined, or that a visible job names."""
-        named = (name for held in visibility.jobs.values() for name in held.value.concurrency_groups)
+        named = (name for stored in visibility.jobs.values() for name in stored.value.concurrency_groups)
         return {*self._mirror.concurrency_groups, *named}
 
     def _users(self) -> tuple[dict[str, dict[tuple[str, int], Execution]], dict[str, dict[tuple[str, int], Execution]]]:

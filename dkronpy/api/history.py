@@ -84,19 +84,19 @@ class HistoryRoutes:
             if not visibility.sees(job):
                 return []
             async with turn:
-                found, _ = await self._executions.page(Query(job=job), limit=limit)
-            return [_tick(execution) for execution in found]
+                executions, _ = await self._executions.page(Query(job=job), limit=limit)
+            return [_tick(execution) for execution in executions]
 
-        found = await asyncio.gather(*(ticks(name) for name in names))
-        return answer(request, dict(zip(names, found, strict=True)))
+        executions = await asyncio.gather(*(ticks(name) for name in names))
+        return answer(request, dict(zip(names, executions, strict=True)))
 
     @needs(Need.VIEW)
     async def of_job(self, request: web.Request) -> web.Response:
         """Return the job's latest executions as columns, newest first."""
         name = self._context.job(request.match_info["job"]).value.name
         limit = integer(request, "limit", 2000, least=1, most=MAX_RUNS)
-        found, complete = await self._executions.newest(Query(job=name), limit)
-        response = answer(request, _columns(found, more=not complete))
+        executions, complete = await self._executions.newest(Query(job=name), limit)
+        response = answer(request, _columns(executions, more=not complete))
         response.enable_compression()
         return response
 

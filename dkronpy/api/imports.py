@@ -51,8 +51,8 @@ class RestoreRoutes:
         As in Dkron, the response is a JSON string that contains a JSON list."""
         backup = _checked(decode(await _file(request)))
         for name in backup:
-            if (held := self._mirror.jobs.get(name)) is not None and held.value.source:
-                raise Owned.job(held.value)
+            if (stored := self._mirror.jobs.get(name)) is not None and stored.value.source:
+                raise Owned.job(stored.value)
         who = by(request)
         for names in batches({name: job for name, (job, _) in backup.items()}, self._mirror):
             part = [backup[name] for name in names]

@@ -53,19 +53,19 @@ class JobJson:
         self.exclusions = self._read_calendars()
         mirror.subscribe(self._changed)
 
-    def body(self, held: Versioned[Job], hidden: Set[str] = frozenset()) -> bytes:
+    def body(self, stored: Versioned[Job], hidden: Set[str] = frozenset()) -> bytes:
         """Return the JSON of this revision of a job together with its current state. It leaves out the names of
         dependents that are `hidden`."""
-        name = held.value.name
+        name = stored.value.name
         view = self._views.get(name)
-        if view is None or view.revision != held.revision:
-            view = self._view(held)
+        if view is None or view.revision != stored.revision:
+            view = self._view(stored)
         now = self._now()
         if view.body is None or now >= view.until:
             state = state_of(self._mirror, name)
-            self._advance(view, held.value, state, now)
-            view.body = self._encoded(view, held.value, state)
-        return self._encoded(view, held.value, state_of(self._mirror, name), hidden) if hidden else view.body
+            self._advance(view, stored.value, state, now)
+            view.body = self._encoded(view, stored.value, state)
+        return self._encoded(view, stored.value, state_of(self._mirror, name), hidden) if hidden else view.body
 
     def _encoded(self, view: _View, job: Job, state: JobState, hidden: Set[str] = frozenset()) -> bytes:
         runs = list(open_runs(self._mirror, job.name))
@@ -80,20 +80,20 @@ class JobJson:
             )
         )
 
-    def next(self, held: Versioned[Job]) -> int | None:
+    def next(self, stored: Versioned[Job]) -> int | None:
         """Return the job's next fire (ns); None if it has none."""
-        view = self._views.get(held.value.name)
-        if view is None or view.revision != held.revision:
-            view = self._view(held)
+        view = self._views.get(stored.value.name)
+        if view is None or view.revision != stored.revision:
+            view = self._view(stored)
         now = self._now()
         if now >= view.until:
             view.body = None
-            self._advance(view, held.value, state_of(self._mirror, held.value.name), now)
+            self._advance(view, stored.value, state_of(self._mirror, stored.value.name), now)
         return view.next
 
     async def upcoming(self) -> list[tuple[int, str]]:
         """Return the next fire of each job that has one, as (time, job)."""
-        return [(next, held.value.name) async for held in unhurried(self.jobs()) if (next := self.next(held))]
+        return [(next, stored.value.name) async for stored in unhurried(self.jobs()) if (next := self.next(stored))]
 
     def jobs(self) -> list[Versioned[Job]]:
         """Return all jobs, sorted by name."""
@@ -112,10 +112,12 @@ class JobJson:
     async def array(self, jobs: Iterable[Versioned[Job]], visibility: Visibility | None = None) -> bytes:
         """Return a JSON array of the jobs. With a `visibility`, it only names dependents that are visible."""
 
-        def body(held: Versioned[Job]) -> bytes:
-            return self.body(held, frozenset() if visibility is None else visibility.hidden_dependents(held.value.name))
+        def body(stored: Versioned[Job]) -> bytes:
+            return self.body(
+                stored, frozenset() if visibility is None else visibility.hidden_dependents(stored.value.name)
+            )
 
-        return b"[" + b",".join([body(held) async for held in unhurried(jobs)]) + b"]"
+        return b"[" + b",".join([body(stored) async for stored in unhurried(jobs)]) + b"]"
 
     async def all(self) -> bytes:
         """Return a JSON array of all jobs, sorted by name."""
@@ -128,11 +130,11 @@ class JobJson:
             self._all_until = min((view.until for view in self._views.values()), default=NEVER)
         return body
 
-    def _view(self, held: Versioned[Job]) -> _View:
-        job = held.value
-        view = _View(held.revision, readable_schedule(job))
+    def _view(self, stored: Versioned[Job]) -> _View:
+        job = stored.value
+        view = _View(stored.revision, readable_schedule(job))
         current = self._mirror.jobs.get(job.name)
-        if current is not None and current.revision == held.revision:
+        if current is not None and current.revision == stored.revision:
             if len(self._views) >= MAX_KEPT:
                 self._views.clear()
             self._views[job.name] = view
@@ -169,7 +171,7 @@ class JobJson:
             self.version += 1
 
     def _read_calendars(self) -> Exclusions:
-        return Exclusions({name: held.value for name, held in self._mirror.calendars.items()})
+        return Exclusions({name: stored.value for name, stored in self._mirror.calendars.items()})
 
     def _stale(self, name: str) -> None:
         view = self._views.get(name)

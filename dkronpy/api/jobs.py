@@ -57,8 +57,8 @@ class JobRoutes:
 
     @needs(Need.VIEW)
     async def get(self, request: web.Request) -> web.Response:
-        held = self._context.job(request.match_info["job"])
-        return answer_bytes(request, self._context.job_body(request, held), headers={"ETag": etag(held.revision)})
+        stored = self._context.job(request.match_info["job"])
+        return answer_bytes(request, self._context.job_body(request, stored), headers={"ETag": etag(stored.revision)})
 
     @needs(Need.VIEW)
     async def all(self, request: web.Request) -> web.Response:
@@ -66,16 +66,16 @@ class JobRoutes:
         if visibility.unlimited and "?" not in request.raw_path:
             body = await self._job_json.all()
             return answer_bytes(request, body, headers={"X-Total-Count": str(len(self._mirror.jobs))})
-        found = selected(request, self._context)
+        jobs = selected(request, self._context)
         if "by" in request.query or "folder" in request.query:
             folders = folders_by(request.query.get("by", ""), visibility.jobs)
             folder = request.query.get("folder", "")
-            found = [held for held in found if folder in (folders(held.value) or ("",))]
-        found = await self._sorted(request, found)
+            jobs = [stored for stored in jobs if folder in (folders(stored.value) or ("",))]
+        jobs = await self._sorted(request, jobs)
         start = integer(request, "_start", 0)
-        end = integer(request, "_end", len(found))
-        body = await self._job_json.array(found[start:end], visibility)
-        return answer_bytes(request, body, headers={"X-Total-Count": str(len(found))})
+        end = integer(request, "_end", len(jobs))
+        body = await self._job_json.array(jobs[start:end], visibility)
+        return answer_bytes(request, body, headers={"X-Total-Count": str(len(jobs))})
 
     @needs(Need.EDIT)
     async def create(self, request: web.Request) -> web.Response:
@@ -113,9 +113,9 @@ class JobRoutes:
 
     @needs(Need.EDIT)
     async def delete(self, request: web.Request) -> web.Response:
-        held = self._context.job(name := request.match_info["job"])
-        body = self._context.job_body(request, held)
-        expect = expected_revision(request, held.revision)
+        stored = self._context.job(name := request.match_info["job"])
+        body = self._context.job_body(request, stored)
+        expect = expected_revision(request, stored.revision)
         sees = self._context.visibility(request).sees
         await self._jobs.delete(name, by=by(request), expect=expect, take=present(request, "take"), sees=sees)
         return answer_bytes(request, body)
@@ -133,9 +133,9 @@ class JobRoutes:
     async def run(self, request: web.Request) -> web.Response:
         """Store a trigger and return at once. The body may contain the time, parameters and environment of the run."""
         name = request.match_info["job"]
-        held = self._context.job(name)
+        stored = self._context.job(name)
         data = await json_object(request)
-        spec = parse_trigger(with_offsets({**data, "timezone": held.value.timezone}))
+        spec = parse_trigger(with_offsets({**data, "timezone": stored.value.timezone}))
         who, usable = by(request), self._context.usable_secrets(request)
 
         def trigger(job: Job, now: int) -> TriggerRecord:
@@ -144,15 +144,15 @@ class JobRoutes:
 
         group = await self._context.services.catalog.requests.trigger(name, trigger)
         assert group is not None, "a trigger without conditions is always written"
-        body = _with_run(self._context.job_body(request, self._mirror.jobs.get(name, held)), group)
+        body = _with_run(self._context.job_body(request, self._mirror.jobs.get(name, stored)), group)
         body = _with_warnings(body, unknown_fields(TriggerSpec, data))
         return answer_bytes(request, body, headers={"Location": request.path})
 
     async def _put(self, request: web.Request, data: Any, *, status: int) -> web.Response:
         """Create or replace a job. Responds with 201 if it is new, and with `status` if it was replaced."""
-        held = self._context.visibility(request).jobs.get(name_in(data) or "")
-        expect = expected_revision(request, 0 if held is None else held.revision)
-        old = None if held is None else held.value
+        stored = self._context.visibility(request).jobs.get(name_in(data) or "")
+        expect = expected_revision(request, 0 if stored is None else stored.revision)
+        old = None if stored is None else stored.value
         job = writable(request, old, self._checked(request, data, old))
         run = "?" in request.raw_path and present(request, "runoncreate")
         if run:
@@ -181,13 +181,13 @@ class JobRoutes:
 
     def _written(self, request: web.Request, written: Written, *, status: int, data: object = None) -> web.Response:
         """Respond with the job, the run that was triggered for it, and warnings about the `data` in the request."""
-        held = written.job
-        body = self._context.job_body(request, held)
+        stored = written.job
+        body = self._context.job_body(request, stored)
         if written.group is not None:
             body = _with_run(body, written.group)
         if data is not None:
-            body = _with_warnings(body, unknown_fields(Job, data, _ANSWERED) + warnings_of(held.value))
-        headers = {"Location": f"/v1/jobs/{quote(held.value.name)}", "ETag": etag(held.revision)}
+            body = _with_warnings(body, unknown_fields(Job, data, _ANSWERED) + warnings_of(stored.value))
+        headers = {"Location": f"/v1/jobs/{quote(stored.value.name)}", "ETag": etag(stored.revision)}
         return answer_bytes(request, body, status=status, headers=headers)
 
     async def _sorted(self, request: web.Request, found: list[Versioned[Job]]) -> list[Versioned[Job]]:
@@ -200,26 +200,26 @@ class JobRoutes:
             raise invalid(("_order", f"must be ASC or DESC, not {order[:40]!r}"))
         if sort in ("id", "name"):
             return found if order == "ASC" else found[::-1]
-        keys = [key(held) async for held in unhurried(found)]
+        keys = [key(stored) async for stored in unhurried(found)]
         pairs = sorted(zip(keys, found, strict=True), key=itemgetter(0), reverse=order == "DESC")
-        return [held for _, held in pairs]
+        return [stored for _, stored in pairs]
 
     def _sort_keys(self) -> dict[str, Callable[[Versioned[Job]], Any]]:
         return {
-            "id": lambda held: held.value.name,
-            "name": lambda held: held.value.name,
-            "displayname": lambda held: held.value.displayname,
-            "schedule": lambda held: held.value.schedule,
-            "timezone": lambda held: held.value.timezone,
-            "owner": lambda held: held.value.owner,
-            "executor": lambda held: held.value.executor,
-            "disabled": lambda held: held.value.disabled,
-            "status": lambda held: state_of(self._mirror, held.value.name).status,
-            "success_count": lambda held: state_of(self._mirror, held.value.name).success_count,
-            "error_count": lambda held: state_of(self._mirror, held.value.name).error_count,
-            "last_success": lambda held: state_of(self._mirror, held.value.name).last_success or 0,
-            "last_error": lambda held: state_of(self._mirror, held.value.name).last_error or 0,
-            "next": lambda held: self._job_json.next(held) or NEVER,
+            "id": lambda stored: stored.value.name,
+            "name": lambda stored: stored.value.name,
+            "displayname": lambda stored: stored.value.displayname,
+            "schedule": lambda stored: stored.value.schedule,
+            "timezone": lambda stored: stored.value.timezone,
+            "owner": lambda stored: stored.value.owner,
+            "executor": lambda stored: stored.value.executor,
+            "disabled": lambda stored: stored.value.disabled,
+            "status": lambda stored: state_of(self._mirror, stored.value.name).status,
+            "success_count": lambda stored: state_of(self._mirror, stored.value.name).success_count,
+            "error_count": lambda stored: state_of(self._mirror, stored.value.name).error_count,
+            "last_success": lambda stored: state_of(self._mirror, stored.value.name).last_success or 0,
+            "last_error": lambda stored: state_of(self._mirror, stored.value.name).last_error or 0,
+            "next": lambda stored: self._job_json.next(stored) or NEVER,
         }
 
 

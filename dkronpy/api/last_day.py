@@ -117,15 +117,15 @@ class LastDay:
         return sorted(recent, key=_end, reverse=True)
 
     def _kept(self, number: int) -> Minute:
-        found = self._ring[number % _KEPT]
-        return found if found.number == number else Minute(number)
+        slot = self._ring[number % _KEPT]
+        return slot if slot.number == number else Minute(number)
 
     async def _read(self) -> None:
         deleted_until, ring = dict(self._deleted_jobs.until), self._ring
-        found = await self._found(self._began)
+        executions = await self._found(self._began)
         if ring is not self._ring:  # other jobs count now
             return await self._read()
-        for execution in found:  # after reading everything, so that a failure does not lead to counting twice
+        for execution in executions:  # after reading everything, so that a failure does not lead to counting twice
             if execution.state.final and _end(execution) < self._began:
                 self._started(execution)
                 self._ended(execution, deleted_until.get(execution.job))
@@ -133,15 +133,15 @@ class LastDay:
     async def _found(self, began: int) -> list[Execution]:
         """Return the executions of the day before `began` (ns)."""
         query = Query(since=began - MINUTES * MINUTE, jobs=None if self._visibility is None else self._visibility.names)
-        found: list[Execution] = []
+        executions: list[Execution] = []
         cursor: str | None = None
-        while len(found) < _MAX_READ:
+        while len(executions) < _MAX_READ:
             page = await self._history.query(query, limit=_PAGE, cursor=cursor)
-            found += page.executions
+            executions += page.executions
             cursor = page.cursor
             if cursor is None:
                 break
-        return found
+        return executions
 
     def _changed(self, changes: Sequence[Change]) -> None:
         for change in changes:

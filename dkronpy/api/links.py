@@ -90,8 +90,8 @@ class LinkRoutes:
     async def of_all(self, request: web.Request) -> web.Response:
         """Return the links of all jobs, without their paths."""
         visibility = self._context.visibility(request)
-        found = [shape for job in sorted(self._mirror.links) if visibility.sees(job) for shape in self._of(job)]
-        return answer(request, found)
+        links = [shape for job in sorted(self._mirror.links) if visibility.sees(job) for shape in self._of(job)]
+        return answer(request, links)
 
     @needs(Need.VIEW)
     async def of_job(self, request: web.Request) -> web.Response:
@@ -151,8 +151,8 @@ class LinkRoutes:
             raise _problem(error) from None
 
     def _of(self, job: str) -> list[LinkShape]:
-        found = sorted(self._links.of(job).items(), key=lambda item: (item[1].value.since, item[0]))
-        return [self._shape(job, id, held.value) for id, held in found]
+        links = sorted(self._links.of(job).items(), key=lambda item: (item[1].value.since, item[0]))
+        return [self._shape(job, id, stored.value) for id, stored in links]
 
     def _shape(self, job: str, id: str, link: Link, path: str | UnsetType = UNSET) -> LinkShape:
         return LinkShape(

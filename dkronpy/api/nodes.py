@@ -81,16 +81,16 @@ class NodeRoutes:
         """Return a node, and the jobs that can run on it."""
         name = request.match_info["node"]
         limit = integer(request, "limit", 100, least=1, most=MAX_NAMES)
-        found = [member for member in self._cluster.members() if member.name == name]
-        if not found:
+        members = [member for member in self._cluster.members() if member.name == name]
+        if not members:
             raise Problem(404, f"there is no node {name[:200]!r}: GET /v1/nodes lists them")
-        there = self._open(found)
+        there = self._open(members)
         fitting = [
-            held.value.name
-            async for held in unhurried(self._context.jobs(request))
-            if matching(held.value.tags, able(held.value, there))
+            stored.value.name
+            async for stored in unhurried(self._context.jobs(request))
+            if matching(stored.value.tags, able(stored.value, there))
         ]
-        (node,) = self._shapes(found, self._context.visibility(request))
+        (node,) = self._shapes(members, self._context.visibility(request))
         return answer(request, NodeWithJobsShape(**asdict(node), jobs=fitting[:limit], jobs_total=len(fitting)))
 
     def _open(self, members: list[Member]) -> list[Member]:

@@ -102,11 +102,11 @@ class NotificationRoutes:
         job = job and job_name(self._mirror, job)
         since, until = time(request, "since", None) or 0, time(request, "until", None)
         visibility = self._context.visibility(request)
-        found: list[NotificationShape] = []
-        for id, held in sorted(self._mirror.notifications.items(), reverse=True):
-            if len(found) == limit:
+        shapes: list[NotificationShape] = []
+        for id, stored in sorted(self._mirror.notifications.items(), reverse=True):
+            if len(shapes) == limit:
                 break
-            notification = seen_part(held.value, visibility)
+            notification = seen_part(stored.value, visibility)
             if notification is None:
                 continue
             about = job is None or any(
@@ -114,8 +114,8 @@ class NotificationRoutes:
             )
             made = since <= notification.made and (until is None or notification.made <= until)
             if about and made and channel in (None, notification.channel):
-                found.append(_shape(id, notification, self._now()))
-        return answer(request, found)
+                shapes.append(_shape(id, notification, self._now()))
+        return answer(request, shapes)
 
 
 def seen_part(notification: Notification, visibility: Visibility) -> Notification | None:
@@ -237,13 +237,13 @@ class RecipientRoutes:
         names = dict.fromkeys(request.query.getall("job", ()))
         if len(names) > MAX_JOBS:
             raise invalid(("job", f"at most {MAX_JOBS} jobs are allowed in one request"))
-        found = {name: find_job(self._services.mirror, name) for name in names}
+        jobs = {name: find_job(self._services.mirror, name) for name in names}
         channels, visibility = self._channels(), self._context.visibility(request)
         return answer(
             request,
             {
                 name: self._shape(job.value, channels)
-                for name, job in found.items()
+                for name, job in jobs.items()
                 if job and visibility.sees(job.value.name)
             },
         )
@@ -257,7 +257,7 @@ class RecipientRoutes:
         return answer(request, self._shape(msgspec.structs.replace(job, name=name_in(body) or ""), self._channels()))
 
     def _channels(self) -> _Channels:
-        records = sorted((name, held.value) for name, held in self._services.mirror.channels.items())
+        records = sorted((name, stored.value) for name, stored in self._services.mirror.channels.items())
         return _Channels(
             {name: record.channel for name, record in records},
             {name: self._recipient(name, record) for name, record in records},

@@ -302,8 +302,8 @@ class OverviewRoutes:
     def _outages(self, visibility: Visibility) -> list[OutageShape]:
         """Return the outages that began last."""
         states = self._mirror.states
-        found = ((name, states[name].value.outage) for name in visibility.outages)
-        latest = heapq.nlargest(SHOWN_OUTAGES, ((outage.since, name, outage) for name, outage in found if outage))
+        outages = ((name, states[name].value.outage) for name in visibility.outages)
+        latest = heapq.nlargest(SHOWN_OUTAGES, ((outage.since, name, outage) for name, outage in outages if outage))
         return [
             OutageShape(name, outage.problem, rfc3339(since), outage.count, outage.node, outage.detail)
             for since, name, outage in latest

@@ -77,15 +77,15 @@ class Troubles:
         """Return how many of the outages that last began before the end of the period, and the gravest and newest of
         them."""
         jobs, states = visibility.jobs, self._mirror.states
-        found = [
+        broken = [
             (name, outage)
             for name in visibility.outages
             if name in jobs and (outage := states[name].value.outage) is not None and outage.since <= period.until
         ]
-        first = heapq.nsmallest(SHOWN, found, key=lambda one: (_ORDER[one[1].problem], -one[1].since, one[0]))
+        first = heapq.nsmallest(SHOWN, broken, key=lambda one: (_ORDER[one[1].problem], -one[1].since, one[0]))
         runs = await self._runs(first)
         lines = await last_lines(self._reader, visibility, [run for run in runs if run is not None])
-        return len(found), [
+        return len(broken), [
             BrokenJobShape(
                 job=name,
                 problem=outage.problem,
@@ -117,37 +117,37 @@ class Troubles:
         times = await asyncio.gather(*map(self._recovery, shown))
         lines = await last_lines(self._reader, visibility, shown)
         return [
-            RecoveredJobShape(run.job, time_or_null(time), held.value.external, run_shape(run), lines[run.key])
+            RecoveredJobShape(run.job, time_or_null(time), stored.value.external, run_shape(run), lines[run.key])
             for run, time in zip(shown, times, strict=True)
-            if (held := jobs.get(run.job)) is not None and not (time is None and held.value.disabled)
+            if (stored := jobs.get(run.job)) is not None and not (time is None and stored.value.disabled)
         ], complete
 
     async def _last_failure(self, runs: Sequence[Execution]) -> Execution | None:
         """Return the newest of a job's bad executions that was not retried; None if there is none among the first."""
-        held = self._mirror.jobs.get(runs[0].job)
-        retries = 0 if held is None else held.value.retries
+        stored = self._mirror.jobs.get(runs[0].job)
+        retries = 0 if stored is None else stored.value.retries
         for execution in runs[:_TRIES]:
             if not 0 < execution.attempt <= retries:  # no retry was due, so there is no need to look for one
                 return execution
             query = Query(job=execution.job, group=execution.group)
-            found, _ = await self._reader.page(query, limit=MAX_EXECUTIONS)
-            if found and not Run(found).retried(execution):
+            failures, _ = await self._reader.page(query, limit=MAX_EXECUTIONS)
+            if failures and not Run(failures).retried(execution):
                 return execution
         return None
 
     def _ended(self, period: Period, visibility: Visibility) -> dict[str, Outage]:
         """Return the latest outages that have ended and touch the period, of jobs that did not run for lack of a node:
         their skipped fires are not among the failures."""
-        found = (
+        ended = (
             (name, outage)
-            for name, held in self._mirror.states.items()
-            if (outage := held.value.outage) is not None
+            for name, stored in self._mirror.states.items()
+            if (outage := stored.value.outage) is not None
             and outage.problem is Problem.MISSED
             and outage.ended >= period.since
             and outage.since <= period.until
             and visibility.sees(name)
         )
-        return dict(heapq.nlargest(SHOWN, found, key=lambda one: one[1].last))
+        return dict(heapq.nlargest(SHOWN, ended, key=lambda one: one[1].last))
 
     async def _runs(self, outages: Iterable[tuple[str, Outage]]) -> Sequence[Execution | None]:
         return await asyncio.gather(*(self._run(name, outage) for name, outage in outages))
@@ -172,8 +172,8 @@ class Troubles:
         start, length = run.group + 1, MINUTE
         while start < newest[0].group:  # lists begin with the newest run: look for the first one in growing steps
             step = msgspec.structs.replace(later, since=start, until=start + length - 1)
-            if found := (await self._reader.page(step, limit=_PAGE))[0]:
-                return found[-1].finished
+            if runs := (await self._reader.page(step, limit=_PAGE))[0]:
+                return runs[-1].finished
             start, length = start + length, length * 8
         return newest[0].finished
 

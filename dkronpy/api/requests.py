@@ -100,7 +100,7 @@ def run_in_path(request: web.Request, name: str) -> int:
 
 def tags(request: web.Request) -> dict[str, str]:
     """Return the tags in a query such as `tags[role]=web`."""
-    return {found[1]: value for name, value in request.query.items() if (found := _TAG.fullmatch(name))}
+    return {match[1]: value for name, value in request.query.items() if (match := _TAG.fullmatch(name))}
 
 
 def switch(request: web.Request, name: str) -> bool | None:
@@ -142,18 +142,18 @@ def duration(request: web.Request, name: str) -> int | None:
         raise invalid((name, str(error))) from None
 
 
-def expected_revision(request: web.Request, held: int) -> int | None:
+def expected_revision(request: web.Request, stored: int) -> int | None:
     """Return the revision that If-Match or If-None-Match requires: 0 if the job must not exist, None if neither is
     given.
 
-    `held` is the job's current revision, or 0 if it does not exist. Raises Problem 412."""
+    `stored` is the job's current revision, or 0 if it does not exist. Raises Problem 412."""
     wanted = request.headers.get("If-Match")
     if wanted is not None:
-        if held and routes.names(wanted, etag(held)):
-            return held
+        if stored and routes.names(wanted, etag(stored)):
+            return stored
         raise Problem(412, "the job has changed since you read it: read it again and use its new ETag")
     if request.headers.get("If-None-Match") == "*":
-        if held:
+        if stored:
             raise Problem(412, "the job already exists")
         return 0
     return None

@@ -76,8 +76,8 @@ class RunRoutes:
         """Return the run's executions: none while it is a trigger. Return None if there is no such run."""
         if (name, group) in self._context.services.mirror.triggers:
             return ()
-        found, _ = await self._context.executions.newest(Query(job=name, group=group))
-        return found or None
+        executions, _ = await self._context.executions.newest(Query(job=name, group=group))
+        return executions or None
 
 
 def _progress(run: Run | None) -> Progress:
@@ -139,10 +139,10 @@ class TriggerRoutes:
         name = request.match_info["job"]
         self._context.job(name)
         group = run_in_path(request, "group")
-        found = self._mirror.triggers.get((name, group))
-        if found is None:
+        trigger = self._mirror.triggers.get((name, group))
+        if trigger is None:
             raise Problem(404, f"job {name!r} has no waiting trigger {request.match_info['group'][:40]!r}")
-        shape = _shape(name, group, found.value)
+        shape = _shape(name, group, trigger.value)
         key = (name, group, 0, "")
         await self._context.services.catalog.requests.cancel(name, group, by=by(request))
         try:
@@ -158,9 +158,9 @@ class TriggerRoutes:
     def _list(self, request: web.Request, names: Iterable[str]) -> web.Response:
         jobs = {name: self._mirror.jobs[name].value for name in names}
         waiting = [
-            _shape(name, group, held.value)
-            for (name, group), held in sorted(self._mirror.triggers.items(), key=lambda item: item[1].value.at)
-            if name in jobs and held.value.since >= jobs[name].created
+            _shape(name, group, stored.value)
+            for (name, group), stored in sorted(self._mirror.triggers.items(), key=lambda item: item[1].value.at)
+            if name in jobs and stored.value.since >= jobs[name].created
         ]
         return answer(request, waiting, headers={"X-Total-Count": str(len(waiting))})
 

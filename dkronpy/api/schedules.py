@@ -125,12 +125,12 @@ def next_fires(
 ) -> list[FireShape]:
     """Return the job's next `count` fires after `now` (ns), without excluded ones and those that already ran `early`.
     There are fewer if the schedule ends or the job is disabled."""
-    found: list[FireShape] = []
+    fires: list[FireShape] = []
     for previous, fire in pairwise((now, *exclusions.next_fires(job, schedule, now, count, early))):
         described = describe_fire(schedule, fire, previous)
         dst = described.shift.value if described.shift else _CLOCK_CHANGED if described.clock_changed else None
-        found.append(FireShape(rfc3339(fire), described.local, dst))
-    return found
+        fires.append(FireShape(rfc3339(fire), described.local, dst))
+    return fires
 
 
 def description(job: Job) -> str:
@@ -268,8 +268,8 @@ class HeatmapRoutes:
         heat = HeatmapShape(rfc3339(start), minutes, [0] * minutes, {})
         loads: list[JobLoadShape] = []
         turn = time.monotonic() + _TURN
-        for held in self._context.jobs(request):
-            load = self._add(heat, held.value, start, start + minutes * _MINUTE)
+        for stored in self._context.jobs(request):
+            load = self._add(heat, stored.value, start, start + minutes * _MINUTE)
             if load is not None:
                 loads.append(load)
             if time.monotonic() > turn:
@@ -322,5 +322,5 @@ class ZoneRoutes:
     async def get(self, request: web.Request) -> web.Response:
         """Return the time zone of each job that has one of its own. All others have the server's."""
         jobs = self._context.visibility(request).jobs
-        zones = {name: held.value.timezone for name, held in jobs.items() if held.value.timezone}
+        zones = {name: stored.value.timezone for name, stored in jobs.items() if stored.value.timezone}
         return answer(request, zones)

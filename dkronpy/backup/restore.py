@@ -110,10 +110,10 @@ async def _make_empty(store: Store, history: History, keys: Keys, *, overwrite: 
         if full and not overwrite:
             raise BackupError(f"the keyspace {keys.root[:-1]} is not empty: name another one, or use --overwrite")
         await store.commit([], [Delete(entry.key) for entry in entries])
-    while found := (await history.query(Query(), limit=1)).executions:
+    while executions := (await history.query(Query(), limit=1)).executions:
         if not overwrite:
             raise BackupError("the history is not empty: name another one, or use --overwrite")
-        await history.delete(found[0].job, until=_FOREVER)
+        await history.delete(executions[0].job, until=_FOREVER)
     while history.acts is not None and await history.acts.newest(AuditQuery(), 1):
         if not overwrite:
             raise BackupError("the history is not empty: name another one, or use --overwrite")

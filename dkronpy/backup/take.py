@@ -84,12 +84,12 @@ async def take(
 async def _write_acts(history: History, keys: Keys, values: Collection[str], write: Callable[[Line], None]) -> int:
     """Write the acts that have moved to the history as if they were still in the store."""
     lines, query = 0, AuditQuery()
-    while history.acts is not None and (found := await history.acts.newest(query, PAGE)):
-        for id, act in found:
+    while history.acts is not None and (entries := await history.acts.newest(query, PAGE)):
+        for id, act in entries:
             if (key := keys.audit_entry(id)[len(keys.root) :]) not in values:
                 write(Value(key, encode(act)))
                 lines += 1
-        query = AuditQuery(before=found[-1][0])
+        query = AuditQuery(before=entries[-1][0])
     return lines
 
 
@@ -116,13 +116,13 @@ async def _state(store: Store, keys: Keys, page: int) -> tuple[dict[str, bytes],
     of people are left out."""
     while True:
         try:
-            held, revision = await _listed(store, keys, page)
+            stored, revision = await _listed(store, keys, page)
             break
         except Compacted:  # listing took longer than the store keeps changes: start again
             continue
     passing = (keys.lease(), keys.backup, keys.session(""))  # a restored session could be one that was ended
     return {
-        key[len(keys.root) :]: value for key, value in sorted(held.items()) if not key.startswith(passing)
+        key[len(keys.root) :]: value for key, value in sorted(stored.items()) if not key.startswith(passing)
     }, revision
 
 
@@ -133,19 +133,19 @@ async def _listed(store: Store, keys: Keys, page: int) -> tuple[dict[str, bytes]
         return {key: entry.value for key, entry in entries.items()}, first.revision
     more, after = True, first.entries[-1].key
     while more:
-        found = await store.list(keys.root, after=after, limit=page)
-        entries.update((entry.key, entry) for entry in found.entries)
-        more, after = found.more, found.entries[-1].key if found.entries else after
-    held = {key: entry.value for key, entry in entries.items()}
+        listed = await store.list(keys.root, after=after, limit=page)
+        entries.update((entry.key, entry) for entry in listed.entries)
+        more, after = listed.more, listed.entries[-1].key if listed.entries else after
+    stored = {key: entry.value for key, entry in entries.items()}
     mark = uuid.uuid4().hex.encode()
     await store.commit([], [Put(keys.backup, mark)])
     try:
-        return held, await _caught_up(store.watch(keys.root, first.revision), held, keys.backup, mark)
+        return stored, await _caught_up(store.watch(keys.root, first.revision), stored, keys.backup, mark)
     finally:
         await store.commit([], [Delete(keys.backup)])
 
 
-async def _caught_up(changes: AsyncIterator[Sequence[Event]], held: dict[str, bytes], key: str, mark: bytes) -> int:
+async def _caught_up(changes: AsyncIterator[Sequence[Event]], stored: dict[str, bytes], key: str, mark: bytes) -> int:
     """Apply changes up to the one that sets the mark, and return its revision."""
     try:
         async for events in changes:
@@ -153,9 +153,9 @@ async def _caught_up(changes: AsyncIterator[Sequence[Event]], held: dict[str, by
                 if event.key == key and event.value == mark:
                     return event.revision
                 if event.value is None:
-                    held.pop(event.key, None)
+                    stored.pop(event.key, None)
                 else:
-                    held[event.key] = event.value
+                    stored[event.key] = event.value
         raise AssertionError("a watch only ends with an error")
     finally:
         if isinstance(changes, AsyncGenerator):
@@ -206,9 +206,9 @@ class _Cut:
 
     def keeps(self, execution: Execution) -> bool:
         """Whether the restored store will not decide or start this execution again."""
-        held = self.in_flight.get(execution.key)
-        if held is not None:
-            return held.state.final
+        stored = self.in_flight.get(execution.key)
+        if stored is not None:
+            return stored.state.final
         fire = execution.fire if execution.reported else execution.group  # a run elsewhere has a group of its own
         if not self.groups.isdisjoint({(execution.job, execution.group), (execution.job, fire)}):
             return False

@@ -95,16 +95,16 @@ def _files(name: str) -> list[str]:
     path = Path(name)
     if name == "-" or not path.is_dir():
         return [name]
-    found = sorted(
+    paths = sorted(
         file
         for file in path.rglob("*")
         if file.suffix.lower() in _SUFFIXES
         and file.is_file()
         and not any(part.startswith(".") for part in file.relative_to(path).parts)
     )
-    if not found:
+    if not paths:
         raise CommandError(f"{name} has no {', '.join(_SUFFIXES[:-1])} or {_SUFFIXES[-1]} files", Exit.USAGE)
-    return [str(file) for file in found]
+    return [str(file) for file in paths]
 
 
 def _read(name: str) -> list[Document]:
@@ -205,7 +205,7 @@ def _send(
     except Refused as error:
         if error.status != 400 or not error.errors:
             raise
-        problems += [_problem(found.field, found.message, jobs) for found in error.errors]
+        problems += [_problem(field.field, field.message, jobs) for field in error.errors]
     if problems:
         what = "nothing was written" if dry_run or not plans else "no job was written"
         raise CommandError(f"{what}: the files have errors", Exit.USAGE, tuple(problems))
@@ -235,17 +235,17 @@ def check_job(context: Context, job: Mapping[str, Any]) -> Applied:
     except Refused as error:
         if error.status != 400 or not error.errors:
             raise
-        raise InvalidJob([(_ERROR_PLACE.sub("", found.field), found.message) for found in error.errors]) from error
+        raise InvalidJob([(_ERROR_PLACE.sub("", field.field), field.message) for field in error.errors]) from error
 
 
 def _problem(field: str, message: str, jobs: Sequence[Document]) -> str:
     """Return the server's message with the place in the file."""
-    found = _ERROR_PLACE.match(field)
-    if found is None:
+    match = _ERROR_PLACE.match(field)
+    if match is None:
         return f"{field}: {message}" if field else message
-    place, value = jobs[int(found[1])]
+    place, value = jobs[int(match[1])]
     name = value.get("name")
-    return f"{place}: {f'{name}: ' if name else ''}{field[found.end() :] or 'the job'}: {message}"
+    return f"{place}: {f'{name}: ' if name else ''}{field[match.end() :] or 'the job'}: {message}"
 
 
 def _write(context: Context, plan: Plan) -> None:
@@ -259,7 +259,7 @@ def _write(context: Context, plan: Plan) -> None:
     except Unavailable:
         raise
     except Refused as error:
-        plan.problem = "; ".join(f"{found.field}: {found.message}" for found in error.errors) or str(error)
+        plan.problem = "; ".join(f"{field.field}: {field.message}" for field in error.errors) or str(error)
 
 
 def print_changes(context: Context, rows: Sequence[Mapping[str, Any]], *, detailed: bool) -> None:

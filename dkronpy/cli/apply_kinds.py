@@ -93,8 +93,8 @@ def planned(client: Client, document: Document) -> Plan:
         if kind == "channel":
             return _channel_plan(client, name, written)
         record = _checked(rules.record, {**written, "name": name})
-        found = _stored(client, kind, name)
-        old = None if found is None else _document(_checked(rules.record, _only(found, rules.record)))
+        existing = _stored(client, kind, name)
+        old = None if existing is None else _document(_checked(rules.record, _only(existing, rules.record)))
     except SpecError as error:
         problems = [f"{kind}/{name}: {f'{where}: ' if where else ''}{what}" for where, what in error.errors]
         raise ValueError("\n".join(problems)) from error
@@ -141,10 +141,10 @@ def _checked(record: type[Record], data: Json) -> Record:
 def _stored(client: Client, kind: str, name: str) -> Json | None:
     """Return the server's version of an object; None if there is none. Raises ValueError for an invalid name."""
     try:
-        found = KINDS[kind].read(client, name)
+        existing = KINDS[kind].read(client, name)
     except NotFound:
         return None
-    return {**found} if found.get("defined", True) else None  # only groups have this field
+    return {**existing} if existing.get("defined", True) else None  # only groups have this field
 
 
 def _channel_plan(client: Client, name: str, written: Json) -> Plan:

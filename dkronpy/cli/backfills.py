@@ -69,11 +69,11 @@ def ask(context: Context, arguments: Namespace) -> Exit:
         **({"to": arguments.end} if arguments.end else {}),
         **({"dry_run": True} if arguments.dry_run else {}),
     }
-    found = context.client.ask_backfill(arguments.name, wanted)
+    answer = context.client.ask_backfill(arguments.name, wanted)
     if context.output.form is Format.TABULAR:
-        context.output.rows(({"fire": fire} for fire in found["fires"]), Listing((), ("fire",)), "")
+        context.output.rows(({"fire": fire} for fire in answer["fires"]), Listing((), ("fire",)), "")
     else:
-        context.output.done(found, _summary(arguments.name, found, dry=arguments.dry_run))
+        context.output.done(answer, _summary(arguments.name, answer, dry=arguments.dry_run))
     return Exit.OK
 
 
@@ -115,10 +115,10 @@ def list_backfills(context: Context, _arguments: Namespace) -> Exit:
 
 
 def cancel_backfill(context: Context, arguments: Namespace) -> Exit:
-    found: Backfill = context.client.cancel_backfill(arguments.name)
-    left = found["total"] - found["started"]
+    backfill: Backfill = context.client.cancel_backfill(arguments.name)
+    left = backfill["total"] - backfill["started"]
     context.output.done(
-        found,
-        f"Cancelled: {left} fires of {arguments.name} will not run; {found['in_flight']} runs are still in flight.",
+        backfill,
+        f"Cancelled: {left} fires of {arguments.name} will not run; {backfill['in_flight']} runs are still in flight.",
     )
     return Exit.OK

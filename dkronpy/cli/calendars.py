@@ -112,9 +112,9 @@ def set_calendar(context: Context, arguments: Namespace) -> Exit:
         new["icalendar"] = _events(arguments.icalendar)
     for key in arguments.clear:
         new[key] = [] if key in _LISTS else ""
-    found = context.client.put_calendar(name, new)
-    covered: dict[str, Any] = {**found}
-    context.output.done(found, f"Calendar {name} excludes {_excludes(found)}.{_next_events(covered)}")
+    calendar = context.client.put_calendar(name, new)
+    covered: dict[str, Any] = {**calendar}
+    context.output.done(calendar, f"Calendar {name} excludes {_excludes(calendar)}.{_next_events(covered)}")
     for warning in covered.get("warnings", ()):
         context.note(f"dkron: warning: {plain(warning['message'])}")
     return Exit.OK

@@ -93,16 +93,16 @@ def _check_cluster(context: Context) -> int:
     leader, issues = overview["leader"], overview["issues"]
     alarms: list[dict[str, str]] = overview.get("alarms", [])
     broken: int = overview["jobs"].get("in_outage", 0)
-    found = [f"{leader} leads" if leader else "no server leads", *map(plain, issues)]
+    remarks = [f"{leader} leads" if leader else "no server leads", *map(plain, issues)]
     if alarms:
-        found.append(f"alarms: {', '.join(plain(alarm['name']) for alarm in alarms)}")
+        remarks.append(f"alarms: {', '.join(plain(alarm['name']) for alarm in alarms)}")
     if broken:
-        found.append(f"{broken} {'job does' if broken == 1 else 'jobs do'} not work")
+        remarks.append(f"{broken} {'job does' if broken == 1 else 'jobs do'} not work")
     status = CheckStatus.WARNING if alarms or broken else CheckStatus.OK
     if issues or not leader:
         status = CheckStatus.CRITICAL
     data = f"alarms={len(alarms)};;;0 jobs_in_outage={broken};;;0"
-    return _report(context, status, _CLUSTER, "; ".join(found), data, "\n".join(alarm["text"] for alarm in alarms))
+    return _report(context, status, _CLUSTER, "; ".join(remarks), data, "\n".join(alarm["text"] for alarm in alarms))
 
 
 def _check_job(context: Context, arguments: argparse.Namespace) -> int:
@@ -118,9 +118,9 @@ def _check_job(context: Context, arguments: argparse.Namespace) -> int:
     cluster = f"; alarms of the cluster: {plain(', '.join(alarms))}" if alarms else ""
     if newest is None:
         missed = job.get("missed_count", 0)
-        found = CheckStatus.CRITICAL if missed else CheckStatus.UNKNOWN
+        status = CheckStatus.CRITICAL if missed else CheckStatus.UNKNOWN
         message = f"has not run{f': {missed} runs missed' if missed else ''}{cluster}"
-        return _report(context, found, job["name"], message)
+        return _report(context, status, job["name"], message)
     return _report_run(context, job, newest, arguments, cluster)
 
 

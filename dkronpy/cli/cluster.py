@@ -178,10 +178,10 @@ def leave_cluster(context: Context, arguments: Namespace) -> Exit:
     if arguments.node:
         url = _api_of(client.members(), arguments.node, urlsplit(client.url).scheme)
         client = context.client_for(url)
-        found = client.index()["agent"]["name"]
-        if found != arguments.node:
+        node = client.index()["agent"]["name"]
+        if node != arguments.node:
             raise CommandError(
-                f"{url}, the address of {arguments.node}, belongs to {found}; pass the right address with --api"
+                f"{url}, the address of {arguments.node}, belongs to {node}; pass the right address with --api"
             )
     client.leave()
     name = arguments.node or client.url

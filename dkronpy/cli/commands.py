@@ -82,12 +82,12 @@ def build_parser(name: str = "", subcommand: str = "", *_: str) -> Parser:
     parser.add_argument("-v", "--version", action="version", version=version_text(), help="print the version and exit")
     commands = add_subcommands(parser)
     module = _MODULES.get(name)
-    for found in [module] if module else dict.fromkeys(filter(None, _MODULES.values())):
-        import_module(f"dkronpy.cli.{found}").add_commands(commands)
+    for wanted in [module] if module else dict.fromkeys(filter(None, _MODULES.values())):
+        import_module(f"dkronpy.cli.{wanted}").add_commands(commands)
     job = commands.choices["job"].commands if "job" in commands.choices else None
     if job and subcommand not in job.choices:
-        for found in _IN_JOB:
-            import_module(f"dkronpy.cli.{found}").add_commands_to(job)
+        for wanted in _IN_JOB:
+            import_module(f"dkronpy.cli.{wanted}").add_commands_to(job)
     command = add_command(commands, "help", show_help, "show the help of a command", examples=["dkron help job run"])
     command.add_argument("words", metavar="COMMAND", nargs="*")
     return parser
@@ -104,6 +104,8 @@ def words(argv: Sequence[str]) -> list[str]:
 
 
 def show_help(context: Context, arguments: argparse.Namespace) -> int:
-    found = build_parser().parse_args([*arguments.words, "--help"])  # exits here, unless the command parses its options
-    code: int = found.run(context, found)
+    parsed = build_parser().parse_args(
+        [*arguments.words, "--help"]
+    )  # exits here, unless the command parses its options
+    code: int = parsed.run(context, parsed)
     return code

@@ -71,7 +71,7 @@ def grammar(parser: Parser, path: tuple[str, ...] = ()) -> Iterator[Node]:
     arguments = [action for action in actions if not action.option_strings and action.nargs != argparse.PARSER]
     yield Node(
         path,
-        tuple((name, about.get(name) or about[_words(found)[-1]]) for name, found in below.items()),
+        tuple((name, about.get(name) or about[_words(command)[-1]]) for name, command in below.items()),
         tuple(
             Option(tuple(action.option_strings), _help(action), action.nargs != 0, _values(parser, action))
             for action in actions
@@ -80,8 +80,8 @@ def grammar(parser: Parser, path: tuple[str, ...] = ()) -> Iterator[Node]:
         tuple(_values(parser, action) for action in arguments),
         any(action.nargs in ("*", "+") for action in arguments),
     )
-    for name, found in below.items():
-        yield from grammar(found, (*path, name))
+    for name, command in below.items():
+        yield from grammar(command, (*path, name))
 
 
 def _words(parser: Parser) -> list[str]:

@@ -177,10 +177,10 @@ def list_executions(context: Context, arguments: Namespace) -> Exit:
     queries = [{**query, "group": group} for group in {run.partition("-")[0] for run in runs}] or [query]
     lists = product(dict.fromkeys(arguments.job or [""]), queries)
     pages = (context.client.executions(job, query, limit=0 if runs else limit, page=page) for job, query in lists)
-    found = merge(*pages, key=_newest_first)
+    executions = merge(*pages, key=_newest_first)
     if runs:
-        found = (execution for execution in found if {execution["id"], str(execution["group"])} & {*runs})
-    context.output.rows(islice(found, limit or None), execution_listing(context.now), "No executions match.")
+        executions = (execution for execution in executions if {execution["id"], str(execution["group"])} & {*runs})
+    context.output.rows(islice(executions, limit or None), execution_listing(context.now), "No executions match.")
     return Exit.OK
 
 

@@ -62,14 +62,14 @@ def show_group(context: Context, arguments: Namespace) -> Exit:
 
 
 def define_group(context: Context, arguments: Namespace) -> Exit:
-    found = context.client.define_group(arguments.group, arguments.max, arguments.description, take=arguments.take)
-    context.output.done(found, f"Group {arguments.group} allows {arguments.max} runs at once.")
+    group = context.client.define_group(arguments.group, arguments.max, arguments.description, take=arguments.take)
+    context.output.done(group, f"Group {arguments.group} allows {arguments.max} runs at once.")
     return Exit.OK
 
 
 def undefine_group(context: Context, arguments: Namespace) -> Exit:
-    found = context.client.undefine_group(arguments.group, take=arguments.take)
-    context.output.done(found, f"Deleted group {arguments.group}.")
+    group = context.client.undefine_group(arguments.group, take=arguments.take)
+    context.output.done(group, f"Deleted group {arguments.group}.")
     return Exit.OK
 
 

@@ -97,17 +97,17 @@ def import_dsari(context: Context, arguments: Namespace) -> Exit:
 
     stored = context.client.jobs()
     try:
-        found = read_dsari(arguments.directory, dict(arguments.tag), stored)
+        imported = read_dsari(arguments.directory, dict(arguments.tag), stored)
     except InvalidConfig as error:
         problems = tuple(map(str, error.problems))
         raise CommandError(f"nothing was changed: {arguments.directory} is invalid", Exit.USAGE, problems) from error
-    for warning in found.warnings:
+    for warning in imported.warnings:
         if not (arguments.with_history and warning.place.endswith(_PLACES)):  # then these keys are used
             context.note(f"dkron: {plain(str(warning))}")
     if arguments.with_history:
-        return _import_with_history(context, arguments, found, stored)
-    code = import_jobs(context, arguments, lambda _now: found.jobs, stored=stored)
-    _define_groups(context, arguments, found.groups)
+        return _import_with_history(context, arguments, imported, stored)
+    code = import_jobs(context, arguments, lambda _now: imported.jobs, stored=stored)
+    _define_groups(context, arguments, imported.groups)
     return code
 
 
@@ -213,8 +213,8 @@ def _losses(
     from dkronpy.importing.dsari_transfer import losses
 
     with _reading():
-        found = sorted(losses(context.client, runs, jobs, stored, data_dir, time.time_ns()))
-    return [*(f"{job}: the history here {text}" for job, text in found), _LIMITS] if found else []
+        lost = sorted(losses(context.client, runs, jobs, stored, data_dir, time.time_ns()))
+    return [*(f"{job}: the history here {text}" for job, text in lost), _LIMITS] if lost else []
 
 
 def _take_over(context: Context, runs: Runs, jobs: Mapping[str, Any], data_dir: Path | None, *, lossy: bool) -> Exit:

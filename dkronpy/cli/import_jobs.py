@@ -47,14 +47,14 @@ def import_jobs(
 
     now = time.time_ns()
     try:
-        found = read(now)
+        imported = read(now)
     except ValueError as error:
         raise CommandError(f"nothing was changed: {error}", Exit.USAGE) from error
     except OSError as error:
         raise CommandError(f"cannot read {error.filename}: {error.strerror}", Exit.USAGE) from error
     known = {job["name"]: job for job in (context.client.jobs() if stored is None else stored)}
-    found, gone = match(found, known.values()) if match else (found, [])
-    made = plans(context.client, found, known, replace=arguments.replace, now=now)
+    imported, gone = match(imported, known.values()) if match else (imported, [])
+    made = plans(context.client, imported, known, replace=arguments.replace, now=now)
     made += [Plan(job, Action.GONE) for job in gone]
     if check is not None:
         check(made, known)

@@ -166,10 +166,10 @@ def _print_recorded(context: Context, arguments: Namespace) -> Exit:
         crontab = crontab_of(name, text, Given(system, arguments.user), partial(_note, context))
     except ValueError as error:
         raise CommandError(str(error), Exit.USAGE) from error
-    found = recorded(crontab, arguments.prefix, _record_command(context, text))
-    for note in found.notes:
+    wrapped = recorded(crontab, arguments.prefix, _record_command(context, text))
+    for note in wrapped.notes:
         _note(context, note)
-    context.output.write_bytes(found.text.encode(errors="surrogateescape"))
+    context.output.write_bytes(wrapped.text.encode(errors="surrogateescape"))
     return Exit.OK
 
 

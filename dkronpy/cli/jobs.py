@@ -237,7 +237,10 @@ def explain_job(context: Context, arguments: Namespace) -> Exit:
             Field("Definition", since),
             Field("  Schedule", definition.get("schedule", "")),
             Field("  Time zone", definition.get("timezone", "")),
-            Field("Executions", "\n".join(f"{found['id']}  {found['state']}" for found in answer["executions"])),
+            Field(
+                "Executions",
+                "\n".join(f"{execution['id']}  {execution['state']}" for execution in answer["executions"]),
+            ),
         ],
     )
     return Exit.OK

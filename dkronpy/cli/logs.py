@@ -65,13 +65,13 @@ def print_output(context: Context, job: str, execution: str) -> None:
 
 def newest(client: Client, job: str) -> Execution | None:
     """Return the newest execution of a job that has started; None if there is none."""
-    found = client.executions(job, {"output_size_limit": "0"}, limit=100)
-    return next((execution for execution in found if execution["attempt"]), None)
+    executions = client.executions(job, {"output_size_limit": "0"}, limit=100)
+    return next((execution for execution in executions if execution["attempt"]), None)
 
 
 def await_first(context: Context, job: str) -> Execution:
     """Return the newest execution of a job. Waits for its first one."""
-    return next(found for found in looks(lambda: newest(context.client, job)) if found)
+    return next(execution for execution in looks(lambda: newest(context.client, job)) if execution)
 
 
 def note_execution(context: Context, execution: Execution) -> None:
@@ -141,12 +141,12 @@ def looks(look: Callable[[], _T], longest: float = _SLOWEST) -> Iterator[_T]:
     waiting = Waiting()
     while True:
         try:
-            found = look()
+            seen = look()
         except (Unreachable, Unavailable) as error:
             time.sleep(waiting.failed(error))
             continue
         pause = min(waiting.answered(), longest)
-        yield found
+        yield seen
         time.sleep(pause)
 
 
@@ -269,10 +269,10 @@ def show_logs(context: Context, arguments: Namespace) -> Exit:
 
 def _newest(context: Context, job: str, *, wait: bool) -> int:
     """Return the group of the job's newest run. Can wait for its first one."""
-    found = newest(context.client, job)
-    if not found and wait:
+    execution = newest(context.client, job)
+    if not execution and wait:
         context.note(f"dkron: {job} has not run yet; waiting for its first run")
-        found = await_first(context, job)
-    if not found:
+        execution = await_first(context, job)
+    if not execution:
         raise CommandError(f"{job} has not run yet", Exit.NOT_FOUND, (f"Run it now: dkron job run {job} --follow",))
-    return found["group"]
+    return execution["group"]

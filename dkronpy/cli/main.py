@@ -57,9 +57,9 @@ def _report(error: CommandError | ClientError) -> Exit:
         case Refused():
             message = str(error)
             notes = [
-                f"{found.field}: {found.message}" if found.field else found.message
-                for found in error.errors
-                if found.message not in message  # a single error usually is the whole message
+                f"{field.field}: {field.message}" if field.field else field.message
+                for field in error.errors
+                if field.message not in message  # a single error usually is the whole message
             ]
             if error.status in (401, 403):
                 notes.append("Set DKRON_API_TOKEN to a valid token whose roles allow this.")

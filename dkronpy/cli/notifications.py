@@ -51,29 +51,29 @@ _LISTING = Listing(
 
 def list_notifications(context: Context, arguments: Namespace) -> Exit:
     given = {"job": arguments.job, "channel": arguments.channel, "limit": str(arguments.limit or _MOST)}
-    found = context.client.notifications({name: value for name, value in given.items() if value})
-    context.output.rows(found, _LISTING, "No notifications.")
+    notifications = context.client.notifications({name: value for name, value in given.items() if value})
+    context.output.rows(notifications, _LISTING, "No notifications.")
     return Exit.OK
 
 
 def show_notification(context: Context, arguments: Namespace) -> Exit:
     wanted = arguments.id
     everything = context.client.notifications({"limit": str(_MOST)})
-    found = next((each for each in everything if each["id"] == wanted), None)
-    if found is None:
+    notification = next((each for each in everything if each["id"] == wanted), None)
+    if notification is None:
         raise CommandError(f"there is no notification {wanted!r}", Exit.NOT_FOUND)
-    more = [f"and {found['more']} more"] if found["more"] else []
+    more = [f"and {notification['more']} more"] if notification["more"] else []
     context.output.fields(
-        found,
+        notification,
         [
-            Field("Notification", found["id"]),
-            Field("Title", found["title"]),
-            Field("Channel", _receiver(found)),
-            Field("Made", show_time(found["made_at"])),
-            Field("State", _state(found), state_style(found["state"])),
-            Field("Attempts", str(found["attempts"] or "")),
-            Field("Error", found["error"], "red"),
-            Field("About", "\n".join([*map(_subject, found["subjects"]), *more])),
+            Field("Notification", notification["id"]),
+            Field("Title", notification["title"]),
+            Field("Channel", _receiver(notification)),
+            Field("Made", show_time(notification["made_at"])),
+            Field("State", _state(notification), state_style(notification["state"])),
+            Field("Attempts", str(notification["attempts"] or "")),
+            Field("Error", notification["error"], "red"),
+            Field("About", "\n".join([*map(_subject, notification["subjects"]), *more])),
         ],
     )
     return Exit.OK

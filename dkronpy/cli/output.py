@@ -148,8 +148,8 @@ class Output:
                 self.line("\t".join(cell(row.get(key)) for key in listing.keys))
         elif self.form.structured:
             self.data(list(rows))
-        elif found := list(rows):
-            self._show(self.table(found, listing.columns))
+        elif listed := list(rows):
+            self._show(self.table(listed, listing.columns))
         else:
             self.line(empty)
 
@@ -161,9 +161,9 @@ class Output:
             for key, value in data.items():
                 self.line(f"{key}\t{cell(value)}")
         else:
-            found = [field for field in fields if field.text]
-            margin = max(len(field.title) for field in found) + len(_GAP)
-            for title, text, style in found:
+            filled = [field for field in fields if field.text]
+            margin = max(len(field.title) for field in filled) + len(_GAP)
+            for title, text, style in filled:
                 head = self.styled(title, "bold") + " " * (margin - len(title))
                 for line in map(plain, text.split("\n")):
                     for part in wrapped(line, max(self.terminal.size[0] - margin, _MIN_WIDTH)):
@@ -218,13 +218,13 @@ class Output:
         )
         lines = [_line([self._cell(column.title, size, column, "bold") for column, size in fitted.items()])]
         for row in zip(*(cells[column] for column in fitted), strict=True):
-            found = _line(
+            line = _line(
                 [
                     self._cell(text, size, column, column.style(text) if callable(column.style) else column.style)
                     for text, (column, size) in zip(row, fitted.items(), strict=True)
                 ]
             )
-            lines.append(found)
+            lines.append(line)
         return lines
 
     def _show(self, lines: Sequence[str]) -> None:

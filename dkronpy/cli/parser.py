@@ -56,18 +56,18 @@ class Parser(argparse.ArgumentParser):
     def parse_args(  # pyrefly: ignore
         self, args: Sequence[str] | None = None, namespace: argparse.Namespace | None = None
     ) -> argparse.Namespace:
-        found, left = self.parse_known_args(args, namespace)
+        parsed, left = self.parse_known_args(args, namespace)
         if left:
-            found.parser.error(found.parser.unknown(left[0]))
-        return found
+            parsed.parser.error(parsed.parser.unknown(left[0]))
+        return parsed
 
     def parse_known_args(  # pyrefly: ignore
         self, args: Sequence[str] | None = None, namespace: Any = None
     ) -> tuple[argparse.Namespace, list[str]]:
-        found, left = super().parse_known_args(args, namespace)
+        parsed, left = super().parse_known_args(args, namespace)
         ordered = any(action.nargs in (argparse.PARSER, argparse.REMAINDER) for action in self._actions)
         if not left or ordered or self._mixed:
-            return found, left
+            return parsed, left
         self._mixed = True
         try:
             return self.parse_known_intermixed_args(args, namespace)

@@ -29,7 +29,7 @@ def add_commands_to(group: Subcommands) -> None:
 
 
 def ping_url(context: Context, arguments: Namespace) -> Exit:
-    found = context.client.ping_url(arguments.name, renew=arguments.renew)
-    url = found["url"] or context.client.url + found["path"]
-    context.output.done({**found, "url": url}, url)
+    ping = context.client.ping_url(arguments.name, renew=arguments.renew)
+    url = ping["url"] or context.client.url + ping["path"]
+    context.output.done({**ping, "url": url}, url)
     return Exit.OK

@@ -86,16 +86,16 @@ def write_report(context: Context, arguments: Namespace) -> Exit:
             for number, job in enumerate(jobs, 1):
                 runs[job["name"]] = _runs(client, job["name"], query, arguments.runs)
                 progress.update(number, len(jobs))
-        every = sorted((run for found in runs.values() for run in found), key=lambda run: -run["group"])
+        every = sorted((run for of_job in runs.values() for run in of_job), key=lambda run: -run["group"])
         _write(arguments.directory / f"index{frame.ending}", report_html.index_page(frame, jobs, every, days))
         with Progress("writing the pages of job") as progress:
             for number, job in enumerate(jobs, 1):
-                found = runs[job["name"]]
+                of_job = runs[job["name"]]
                 _write(
                     arguments.directory / job["name"] / f"index{frame.ending}",
-                    report_html.job_page(frame, job, found),
+                    report_html.job_page(frame, job, of_job),
                 )
-                written += sum(_run_page(client, frame, run, arguments) for run in found)
+                written += sum(_run_page(client, frame, run, arguments) for run in of_job)
                 progress.update(number, len(jobs))
     except OSError as error:
         raise CommandError(f"cannot write {error.filename}: {error.strerror}", Exit.USAGE) from error

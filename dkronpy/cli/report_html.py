@@ -70,10 +70,10 @@ def index_page(frame: Frame, jobs: Sequence[Job], runs: Sequence[Execution], day
     """Return the page of all jobs. `runs` are newest first."""
     bad = [run for run in runs if run["state"] in FAILED][:_BAD_SHOWN]
     ran = [run for run in runs if run["state"] in ENDED][:_RUNS_SHOWN]
-    stats = {found.name: found for found in stats_of(runs)}
+    stats = {figures.name: figures for figures in stats_of(runs)}
     rows: list[Sequence[str]] = []
     for job in jobs:
-        found = stats.get(job["name"])
+        figures = stats.get(job["name"])
         rows.append(
             (
                 frame.job_link(job["name"], ""),
@@ -81,8 +81,8 @@ def index_page(frame: Frame, jobs: Sequence[Job], runs: Sequence[Execution], day
                 _state(job.get("check") or ("disabled" if job["disabled"] else job["status"] or "never ran")),
                 show_time(max(filter(None, (job["last_success"], job["last_error"])), key=_at, default=None)),
                 show_time(job["last_success"]),
-                f"{found.rate * 100:.4g} %" if found else "",
-                bars(found.durations[-40:], found.outcomes[-40:], width=120, height=20) if found else "",
+                f"{figures.rate * 100:.4g} %" if figures else "",
+                bars(figures.durations[-40:], figures.outcomes[-40:], width=120, height=20) if figures else "",
             )
         )
     heads = ("Job", "Schedule", "State", "Last run", "Last success", "Success", "Recent durations")
@@ -109,11 +109,11 @@ def job_page(frame: Frame, job: Job, runs: Sequence[Execution]) -> str:
     }
     chart = ""
     if stats:
-        found, record = stats[0], stats[0].record()
-        facts["Success"] = f"{found.success} of {found.success + found.failed} runs, {found.rate * 100:.4g} %"
+        figures, record = stats[0], stats[0].record()
+        facts["Success"] = f"{figures.success} of {figures.success + figures.failed} runs, {figures.rate * 100:.4g} %"
         named = (("median", "p50"), ("90 %", "p90"), ("longest", "max"))
-        facts["Durations"] = ", ".join(f"{name} {show_span(record[key])}" for name, key in named if found.durations)
-        chart = bars(found.durations[-200:], found.outcomes[-200:], width=900, height=120, scale=True)
+        facts["Durations"] = ", ".join(f"{name} {show_span(record[key])}" for name, key in named if figures.durations)
+        chart = bars(figures.durations[-200:], figures.outcomes[-200:], width=900, height=120, scale=True)
     list_of_facts = _table((), [(escape(name), _text(text)) for name, text in facts.items() if text])
     title = job["displayname"] or job["name"]
     body = list_of_facts + (f"<h2>Durations</h2>{chart}" if chart else "") + _section("Runs", _runs(frame, runs, "../"))

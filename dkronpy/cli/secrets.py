@@ -66,10 +66,10 @@ def list_secrets(context: Context, _arguments: Namespace) -> Exit:
 
 def set_secret(context: Context, arguments: Namespace) -> Exit:
     name = arguments.secret
-    found = context.client.put_secret(name, _value(name), description=arguments.description)
-    for warning in found.get("warnings", ()):
+    secret = context.client.put_secret(name, _value(name), description=arguments.description)
+    for warning in secret.get("warnings", ()):
         context.note(f"dkron: the value {warning['message']}")
-    context.output.done(found, f"Saved secret {name}. Jobs use it as env: {{PASSWORD: {{secret: {name}}}}}")
+    context.output.done(secret, f"Saved secret {name}. Jobs use it as env: {{PASSWORD: {{secret: {name}}}}}")
     return Exit.OK
 
 

@@ -106,12 +106,12 @@ _LISTING: Final = Listing(
 def show_stats(context: Context, arguments: Namespace) -> Exit:
     query = {"status": ",".join(ENDED), "output_size_limit": "0"}
     query |= {key: getattr(arguments, key) for key in ("since", "until") if getattr(arguments, key)}
-    found = [
+    figures = [
         execution
         for job in arguments.jobs or [""]
         for execution in context.client.executions(job, query, limit=arguments.limit, page=1000)
     ]
-    rows = sorted((job.record() for job in stats_of(found)), key=lambda job: job["job_name"])
+    rows = sorted((job.record() for job in stats_of(figures)), key=lambda job: job["job_name"])
     context.output.rows(sorted(rows, key=_ORDERS[arguments.sort]), _LISTING, "No executions.")
     return Exit.OK
 

@@ -36,10 +36,10 @@ class Terminal:
     @property
     def size(self) -> tuple[int, int]:
         """Columns and lines."""
-        found = os.get_terminal_size(sys.stdout.fileno()) if sys.stdout.isatty() else (_UNLIMITED, 0)
+        measured = os.get_terminal_size(sys.stdout.fileno()) if sys.stdout.isatty() else (_UNLIMITED, 0)
         given = (os.environ.get(name, "") for name in ("COLUMNS", "LINES"))
         columns, lines = (int(text) if text.isdecimal() else 0 for text in given)
-        return columns or found[0] or _SIZE[0], lines or found[1] or _SIZE[1]
+        return columns or measured[0] or _SIZE[0], lines or measured[1] or _SIZE[1]
 
     @cached_property
     def colours(self) -> bool:

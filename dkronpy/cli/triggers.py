@@ -54,7 +54,7 @@ def _exit_code(last: Iterable[Execution]) -> int:
 
 def _say_how_to_end(context: Context, job: str, group: int, run: Iterable[Execution]) -> None:
     """Say that a run continues after Ctrl-C, or is still to come."""
-    if running := [found["id"] for found in run if found["state"] in OPEN]:
+    if running := [execution["id"] for execution in run if execution["state"] in OPEN]:
         context.note(f"\ndkron: {job} keeps running\n  Follow it again: dkron job logs {job} --follow")
         for id in running:
             context.note(f"  End it: dkron execution kill {job} {id}")
@@ -107,9 +107,9 @@ def add_commands_to(group: Subcommands) -> None:
 
 def _later(text: str) -> str:
     """Parse the time of a run. Rejects `2h`, which means two hours ago for other commands."""
-    if (found := when(text)) and text.strip()[:1].isdigit() and text.strip()[4:5] != "-":
+    if (time := when(text)) and text.strip()[:1].isdigit() and text.strip()[4:5] != "-":
         raise ArgumentTypeError(f"{text!r} is in the past: write +{text.strip()}")
-    return found
+    return time
 
 
 def _add_run_arguments(command: ArgumentParser) -> None:
@@ -185,8 +185,8 @@ def trigger_listing(now: datetime) -> Listing:
 
 
 def list_triggers(context: Context, arguments: Namespace) -> Exit:
-    found = context.client.triggers(arguments.job)
-    context.output.rows(found, trigger_listing(context.now), "No pending triggers.")
+    triggers = context.client.triggers(arguments.job)
+    context.output.rows(triggers, trigger_listing(context.now), "No pending triggers.")
     return Exit.OK
 
 

@@ -159,11 +159,11 @@ class _Body(io.RawIOBase):
         self._begun = True
         size = _line(self._file).partition(";")[0].strip()
         try:
-            found = int(size, 16)
+            length = int(size, 16)
         except ValueError:
             raise BrokenResponse("the server closed the connection before the end") from None
-        if not found:
+        if not length:
             self._chunked = False
             while _line(self._file):  # trailers
                 pass
-        return found
+        return length

@@ -30,18 +30,18 @@ def context(url: str, files: Certificates, make: Callable[[str, TlsFiles], ssl.S
 
 def failure(url: str, files: Certificates, error: Exception) -> Unreachable | None:
     """Return the error to raise if TLS is what has failed. aiohttp wraps the original one."""
-    found = getattr(error, "certificate_error", None) or getattr(error, "os_error", None) or error
-    match found:
+    cause = getattr(error, "certificate_error", None) or getattr(error, "os_error", None) or error
+    match cause:
         case UnusableFile():
-            return Untrusted(str(found))
+            return Untrusted(str(cause))
         case ssl.SSLCertVerificationError():
-            return Untrusted(f"cannot trust {url}: {_distrust(found)}")
+            return Untrusted(f"cannot trust {url}: {_distrust(cause)}")
         case ssl.SSLError(reason="WRONG_VERSION_NUMBER"):
             return Untrusted(f"{url} does not speak TLS: check whether its address begins with http:// or https://")
         case ssl.SSLError(reason=str(reason)) if "ALERT" in reason:
             why = reason.partition("ALERT_")[2].replace("_", " ").lower()
             return Untrusted(f"{url} rejects this client's certificate ({why}): present one that it accepts")
-        case _ if files.cert_file and getattr(found, "errno", None) in _HUNG_UP:
+        case _ if files.cert_file and getattr(cause, "errno", None) in _HUNG_UP:
             return Unreachable(f"{url} closed the connection: it may not accept the certificate {files.cert_file}")
         case _:
             return None

@@ -100,8 +100,8 @@ def unreachable(url: str, timeout: float, error: Exception, tls: Certificates | 
     if tls is not None:
         from dkronpy.client.tls import failure
 
-        if (found := failure(url, tls, error)) is not None:
-            return found
+        if (untrusted := failure(url, tls, error)) is not None:
+            return untrusted
     reason = getattr(error, "strerror", None) or str(error) or type(error).__name__
     return Unreachable(f"cannot reach {url}: {reason}")
 

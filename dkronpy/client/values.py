@@ -91,10 +91,10 @@ def certificates(ca_file: str | None = None, cert_file: str | None = None, key_f
     names, but a given certificate does not go with the key of another. Raises ValueError."""
     if cert_file is not None:
         key_file = key_file or ""
-    found = Certificates(_chosen(ca_file, "CA"), _chosen(cert_file, "CERT"), _chosen(key_file, "KEY"))
-    if found.key_file and not found.cert_file:
-        raise ValueError(f"the key {found.key_file} has no certificate: name its certificate's file, too")
-    return found
+    files = Certificates(_chosen(ca_file, "CA"), _chosen(cert_file, "CERT"), _chosen(key_file, "KEY"))
+    if files.key_file and not files.cert_file:
+        raise ValueError(f"the key {files.key_file} has no certificate: name its certificate's file, too")
+    return files
 
 
 def _chosen(file: str | None, kind: str) -> str:

@@ -89,23 +89,23 @@ def _fill(match: re.Match[str]) -> str:
     """Return the address that a template stands for."""
     function, argument = match["function"], match["argument"]
     if function == "GetInterfaceIP" and argument:
-        found = interface_addresses().get(argument)
-        if found is None:
+        address = interface_addresses().get(argument)
+        if address is None:
             raise ValueError(
                 f'{match[0]}: no interface "{argument}" with an IPv4 address; these have one: '
                 f"{', '.join(interface_addresses()) or 'none'}"
             )
-        return found
+        return address
     if function not in ("GetPrivateIP", "GetPublicIP") or argument is not None:
         raise ValueError(
             f"{match[0]} is not supported: use {{{{ GetPrivateIP }}}}, {{{{ GetPublicIP }}}} "
             'or {{ GetInterfaceIP "NAME" }}'
         )
     wanted = _private if function == "GetPrivateIP" else _public
-    found = next(filter(wanted, _addresses()), None)
-    if found is None:
+    address = next(filter(wanted, _addresses()), None)
+    if address is None:
         raise ValueError(f"{match[0]}: this machine has no such IPv4 address: write the address instead")
-    return found
+    return address
 
 
 def _ip(host: str) -> IPv4Address | IPv6Address | None:

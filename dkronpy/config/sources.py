@@ -154,7 +154,7 @@ def read_environment(environ: Mapping[str, str], keys: Iterable[Key], findings: 
 
 def find_file(search: Sequence[Path], findings: Findings) -> Path | None:
     """Return the first dkron.yml, .yaml, .json or .toml in the directories."""
-    found: Path | None = None
+    file: Path | None = None
     for directory in search:
         for suffix in (*SUFFIXES, *OTHER_SUFFIXES):
             candidate = directory / f"dkron{suffix}"
@@ -162,11 +162,11 @@ def find_file(search: Sequence[Path], findings: Findings) -> Path | None:
                 continue
             if suffix in OTHER_SUFFIXES:
                 findings.warnings.append(f"{candidate}: ignored: convert it to {_suffixes()}")
-            elif found is not None:
-                findings.warnings.append(f"{candidate}: ignored: {found} comes first")
+            elif file is not None:
+                findings.warnings.append(f"{candidate}: ignored: {file} comes first")
             else:
-                found = candidate
-    return found
+                file = candidate
+    return file
 
 
 def read_file(path: Path, keys: Iterable[Key], findings: Findings) -> dict[str, Given]:

@@ -54,10 +54,10 @@ HISTORY_EXTRAS = {
 
 
 def _switch(value: Any) -> Any:
-    found = as_switch(value)
-    if isinstance(found, str):
+    on = as_switch(value)
+    if isinstance(on, str):
         raise ValueError(f'"{value}" must be true or false')
-    return found
+    return on
 
 
 switch = BeforeValidator(_switch)
@@ -141,10 +141,10 @@ def peer(value: str, default_port: int) -> Address:
     """Return the address of another node. Raises ValueError if no node can be reached there."""
     if value.startswith("provider="):
         raise ValueError(f'"{value}": cloud discovery is not supported: write HOST or HOST:PORT')
-    found = parse_address(value, default_port)
-    if found.unspecified or not found.port:
+    address = parse_address(value, default_port)
+    if address.unspecified or not address.port:
         raise ValueError(f'"{value}" names no node: write HOST or HOST:PORT')
-    return found
+    return address
 
 
 def peers(default_port: int) -> BeforeValidator:

@@ -141,30 +141,30 @@ class _Reader:
         return self._merged.places.get(("", section), "")
 
     def _jobs(self, top: _Section) -> dict[str, DsariJob]:
-        found: dict[str, DsariJob] = {}
+        jobs: dict[str, DsariJob] = {}
         for name, section in self._sections(top, "jobs").items():
             section.known(JOB_KEYS)
-            found[name] = _job(name, section, section.text("job_group"))
+            jobs[name] = _job(name, section, section.text("job_group"))
         for group, section in self._sections(top, "job_groups").items():
             section.known(JOB_KEYS | {"job_names"})
             for name in section.texts("job_names"):
                 if not _NAME.fullmatch(name) or name in (".", ".."):
                     section.reject("job_names", f"{name[:80]!r} is not a valid job name")
                     continue
-                if name in found:
-                    section.warn("job_names", f"replaces the job {name!r} of {found[name].place}")
-                found[name] = _job(name, section, group)
-        return found
+                if name in jobs:
+                    section.warn("job_names", f"replaces the job {name!r} of {jobs[name].place}")
+                jobs[name] = _job(name, section, group)
+        return jobs
 
     def _groups(self, top: _Section) -> dict[str, int]:
-        found: dict[str, int] = {}
+        groups: dict[str, int] = {}
         for name, section in self._sections(top, "concurrency_groups").items():
             section.known({"max"})
-            found[name] = section.whole("max", 1, 100_000)
-        return found
+            groups[name] = section.whole("max", 1, 100_000)
+        return groups
 
     def _sections(self, top: _Section, key: str) -> dict[str, _Section]:
-        found: dict[str, _Section] = {}
+        sections: dict[str, _Section] = {}
         for name, value in top.entries(key).items():
             place = self._merged.places.get((key, name), "")
             if not _NAME.fullmatch(name) or name in (".", ".."):
@@ -173,8 +173,8 @@ class _Reader:
             elif value is not None and not isinstance(value, dict):
                 self.problems.append(Problem(f"{place}: {key}.{name}", _not_an_object(key)))
             else:
-                found[name] = _Section(self, value or {}, place, f"{key}.{name}")
-        return found
+                sections[name] = _Section(self, value or {}, place, f"{key}.{name}")
+        return sections
 
 
 class _Section:
@@ -229,17 +229,17 @@ class _Section:
     def seconds(self, key: str, default: float) -> float:
         value = self.value(key, default)
         try:
-            found = _seconds(value) if isinstance(value, str) else value
+            seconds = _seconds(value) if isinstance(value, str) else value
         except ValueError as error:
             self.reject(key, str(error))
             return default
-        if isinstance(found, bool) or not isinstance(found, int | float) or not 0 <= found <= MAX_SECONDS:
+        if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not 0 <= seconds <= MAX_SECONDS:
             self.reject(key, f"must be seconds from 0 to {MAX_SECONDS}, or a duration such as 1h30m")
             return default
         if isinstance(value, str) and _MINUTES.fullmatch(value):
-            shown, hours = (format_duration(int(found * factor * SECOND)) for factor in (1, 60))
+            shown, hours = (format_duration(int(seconds * factor * SECOND)) for factor in (1, 60))
             self.warn(key, f"{value} is read as {shown}, as in dsari: write {shown}, or {hours} if you mean hours")
-        return float(found)
+        return float(seconds)
 
     def whole(self, key: str, default: int, most: int) -> int:
         value = self.value(key, default)
@@ -266,11 +266,11 @@ class _Section:
 
     def environment(self) -> dict[str, str]:
         value = self.value("environment", {})
-        found = read_environment(value, self.reject)
-        if found and isinstance(value, str):
+        variables = read_environment(value, self.reject)
+        if variables and isinstance(value, str):
             for text in env_mistakes(environment_text(value)):
                 self.warn("environment", text)
-        return found
+        return variables
 
     def command(self, key: str) -> str:
         """Return a command, with its words quoted for a shell."""
@@ -288,12 +288,12 @@ class _Section:
                 self.warn(key, f"contains {', '.join(syntax)}, which needs a shell: {fix}")
         else:
             words = list[str | None]() if value == "" else [None]
-        found = [word for word in words if word is not None]
-        if len(found) < len(words):
+        given = [word for word in words if word is not None]
+        if len(given) < len(words):
             self.reject(key, "is missing" if value is None else "must be a string, or a list of strings and numbers")
-        elif not found or not found[0]:
+        elif not given or not given[0]:
             self.reject(key, "is empty")
-        return shlex.join(found)
+        return shlex.join(given)
 
     def _problem(self, key: str, text: str) -> Problem:
         path = f"{self.path}.{key}" if self.path else key

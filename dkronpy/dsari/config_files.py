@@ -77,10 +77,10 @@ def read(directory: Path) -> Merged:
         try:
             content, changed = _content(path)
             newest = max(newest, changed)
-            found = _parsed(path, content)
+            document = _parsed(path, content)
             # A section whose entries are all commented out removes nothing.
-            emptied = {key for key, part in found.items() if part is None and isinstance(values.get(key), dict)}
-            _merge(values, {key: part for key, part in found.items() if key not in emptied})
+            emptied = {key for key, part in document.items() if part is None and isinstance(values.get(key), dict)}
+            _merge(values, {key: part for key, part in document.items() if key not in emptied})
         except OSError as error:
             problems.append(Problem(name, f"can't be read: {error.strerror}"))
         except ValueError as error:
@@ -88,7 +88,7 @@ def read(directory: Path) -> Merged:
         else:
             digest.update(f"{name}\0{len(content)}\0".encode(errors="surrogateescape") + content)
             names.append(name)
-            for section, entries in found.items():
+            for section, entries in document.items():
                 places["", section] = name
                 if isinstance(entries, dict):
                     places.update({(section, str(key)): name for key in cast("dict[object, object]", entries)})
@@ -105,21 +105,21 @@ def read(directory: Path) -> Merged:
 
 def signature(directory: Path, included: Path | None = None) -> object:
     """Return a value that changes when a main file of the directory or a file in `included` does. Reads no files."""
-    found: list[object] = []
+    versions: list[object] = []
     for place, names in ((directory, _MAIN), (included or directory / "config.d", None)):
         try:
             entries = sorted(path for path in place.iterdir() if names is None or path.name in names)
         except OSError as error:
-            found.append((str(place), error.errno))
+            versions.append((str(place), error.errno))
             continue
         for path in entries:
             try:
                 about = path.stat()
             except OSError as error:
-                found.append((path.name, error.errno))
+                versions.append((path.name, error.errno))
             else:
-                found.append((path.name, about.st_mtime_ns, about.st_size, about.st_ino))
-    return found
+                versions.append((path.name, about.st_mtime_ns, about.st_size, about.st_ino))
+    return versions
 
 
 def _included(directory: Path, values: dict[str, Any]) -> Path:
@@ -132,15 +132,15 @@ def _files(directory: Path, values: dict[str, Any], problems: list[Problem], unr
     yield from _chosen([path for name in _MAIN if (path := directory / name).exists()], directory, unread)
     included = _included(directory, values)
     try:
-        found = sorted(path for path in included.iterdir() if path.is_file() and not path.name.startswith(_HIDDEN))
+        files = sorted(path for path in included.iterdir() if path.is_file() and not path.name.startswith(_HIDDEN))
     except FileNotFoundError:
         return
     except OSError as error:
         problems.append(Problem(_shown(included, directory), f"can't be read: {error.strerror}"))
         return
-    yield from _chosen([path for path in found if path.suffix in _YAML], directory, unread)
-    yield from (path for path in found if path.suffix == ".json")
-    for path in found:
+    yield from _chosen([path for path in files if path.suffix in _YAML], directory, unread)
+    yield from (path for path in files if path.suffix == ".json")
+    for path in files:
         name = path.name.lower().removesuffix(".txt")
         if path.suffix not in _READ and name.endswith(_READ):
             unread.append(Problem(_shown(path, directory), f"is not read: rename it to {name}"))

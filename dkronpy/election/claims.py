@@ -117,12 +117,12 @@ async def claim(
 
 
 async def outbid(
-    store: Store, keys: Keys, held: Versioned[Epoch], seen: int, now: Callable[[], int]
+    store: Store, keys: Keys, stored: Versioned[Epoch], seen: int, now: Callable[[], int]
 ) -> Versioned[Epoch]:
     """Keep the lead with an epoch above the one that a node has `seen`. Raises Conflict if another server leads."""
-    epoch = Epoch(max(held.value.epoch, seen) + 1, held.value.node, now())
+    epoch = Epoch(max(stored.value.epoch, seen) + 1, stored.value.node, now())
     return Versioned(
-        epoch, await store.commit([Guard(keys.epoch(), held.revision)], [Put(keys.epoch(), encode(epoch))])
+        epoch, await store.commit([Guard(keys.epoch(), stored.revision)], [Put(keys.epoch(), encode(epoch))])
     )
 
 

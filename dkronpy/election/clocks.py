@@ -87,21 +87,21 @@ class Clocks:
 
     def _ahead(self, now: float) -> list[int]:
         """Return how far the peers are ahead at least, so that a slow message makes no clock look wrong."""
-        found: list[int] = []
+        ahead: list[int] = []
         for offset in self._valid(now):
             certain = max(abs(offset.ahead) - offset.error, 0)
-            found.append(certain if offset.ahead > 0 else -certain)
-        return found
+            ahead.append(certain if offset.ahead > 0 else -certain)
+        return ahead
 
     def _valid(self, now: float) -> list[Offset]:
         """Return the valid measurements, corrected if this clock was set since."""
-        found: list[Offset] = []
+        valid: list[Offset] = []
         here = self._apart()
         for at, before, offset in self._offsets.values():
             if now - at <= VALID:
                 jump = here - before
-                found.append(Offset(offset.ahead - jump, offset.error) if abs(jump) > LIMIT else offset)
-        return found
+                valid.append(Offset(offset.ahead - jump, offset.error) if abs(jump) > LIMIT else offset)
+        return valid
 
 
 # ---- Compares the servers' clocks every few seconds. The greeting of a connection carries the time, authenticated with
@@ -130,7 +130,7 @@ async def compare(
     when the clock becomes wrong, and when it is right again."""
     wrong = False
     while True:
-        found = await compare_once(dialer, name, keys, peers, clocks)
+        offsets = await compare_once(dialer, name, keys, peers, clocks)
         now = time.monotonic()
         report(clocks.worst(now))
         fault = clocks.fault(now)
@@ -139,7 +139,7 @@ async def compare(
         elif fault is None and wrong:
             log.info("the clock agrees with the other servers' clocks again")
         wrong = fault is not None
-        await asyncio.sleep(INTERVAL if found else FIRST)
+        await asyncio.sleep(INTERVAL if offsets else FIRST)
 
 
 async def compare_once(
@@ -152,15 +152,15 @@ async def compare_once(
 ) -> bool:
     """Compare this server's clock with those of all peers that answer `within` these seconds. Return whether there are
     any peers."""
-    found = [member for member in peers() if member.alive and member.name != name]
+    others = [member for member in peers() if member.alive and member.name != name]
 
     async def compare_with(member: Member) -> None:
         offset = await measure(dialer, name, keys, member, within)
         if offset is not None:
             clocks.measured(member.name, offset, time.monotonic())
 
-    await asyncio.gather(*map(compare_with, found))
-    return bool(found)
+    await asyncio.gather(*map(compare_with, others))
+    return bool(others)
 
 
 async def measure(dialer: Dialer, name: str, keys: Keys, member: Member, within: float = WITHIN) -> Offset | None:

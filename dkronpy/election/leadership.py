@@ -145,10 +145,10 @@ class Leadership:
     def _other_leader(self, raft: Raft, now: float) -> str | None:
         """Return the leader if it is another server and is healthy. This server then does not claim, even if elected: a
         few late messages are enough to get it elected. A leader that can't continue hands over by itself."""
-        held, lease = self._mirror.epoch, self._lease
-        if held is None or lease is None or lease.released or lease.epoch != held.value.epoch:
+        stored, lease = self._mirror.epoch, self._lease
+        if stored is None or lease is None or lease.released or lease.epoch != stored.value.epoch:
             return None
-        leader = held.value.node
+        leader = stored.value.node
         gives_way = raft.given_by == leader and self._claims.permits(raft.term)
         healthy = self._claims.fresh(now, STEP_DOWN) and raft.hears(leader) and not gives_way
         return leader if healthy else None
@@ -303,13 +303,13 @@ class Leadership:
                 self._renewed, confirmed = begun, time.monotonic()
                 await asyncio.sleep(max(begun + RENEWAL - confirmed, 0))
 
-    async def _outbid(self, held: Versioned[Epoch], seen: int) -> Versioned[Epoch] | None:
+    async def _outbid(self, stored: Versioned[Epoch], seen: int) -> Versioned[Epoch] | None:
         """Claim above the epoch that a node has seen. Return None if this server no longer leads."""
         self._highest, self._renewed = max(self._highest, seen), time.monotonic()
         try:
-            return await outbid(self._store, self._keys, held, seen, time.time_ns)
+            return await outbid(self._store, self._keys, stored, seen, time.time_ns)
         except Conflict:
-            log.info("another server leads", extra={"epoch": held.value.epoch})
+            log.info("another server leads", extra={"epoch": stored.value.epoch})
         except StoreError as error:
             log.debug("can't claim the lead: %s", error)
             self._claims.permit_again()
@@ -320,15 +320,15 @@ class Leadership:
     async def _hand_over(self) -> None:
         """Let another server claim now instead of when the lease expires. Wait up to `HANDOVER` until one has."""
         raft = None if self._election is None else self._election.raft
-        held = self._mirror.epoch
-        if raft is None or not raft.others or held is None or held.value.node != self._name:
+        stored = self._mirror.epoch
+        if raft is None or not raft.others or stored is None or stored.value.node != self._name:
             return
         self._epoch_changed.clear()
         raft.hand_over()
         try:
             async with asyncio.timeout(HANDOVER):
-                record = Put(self._keys.lease(), encode(Lease(held.value.epoch, 0, released=True)))
-                await self._store.commit([Guard(self._keys.epoch(), held.revision)], [record])
+                record = Put(self._keys.lease(), encode(Lease(stored.value.epoch, 0, released=True)))
+                await self._store.commit([Guard(self._keys.epoch(), stored.revision)], [record])
                 await self._epoch_changed.wait()
         except Conflict:
             return

@@ -266,16 +266,16 @@ def check(message: object) -> dict[str, Any]:
     fields = _FIELDS.get(kind) if isinstance(kind, str) else None
     if fields is None or not isinstance(kind, str):
         raise BadMessage(f"unknown election message {str(kind)[:40]!r}")
-    found: dict[str, Any] = {"type": kind}
+    checked: dict[str, Any] = {"type": kind}
     for name, types in fields.items():
         value = given.get(name)
         if type(value) not in types or (isinstance(value, int) and not 0 <= value < 2**53):
             raise BadMessage(f"{kind}: bad {name}")
-        found[name] = value
+        checked[name] = value
     if kind == "append_entries":
-        entries: list[object] = found["entries"]
-        found["entries"] = [_entry(entry) for entry in entries[:1000]]
-    return found
+        entries: list[object] = checked["entries"]
+        checked["entries"] = [_entry(entry) for entry in entries[:1000]]
+    return checked
 
 
 def _entry(entry: object) -> tuple[bytes, int, int]:

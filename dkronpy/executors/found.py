@@ -57,7 +57,7 @@ class Installed(NamedTuple):
 
 def installed() -> dict[str, Installed]:
     """Return the executors that can be imported, by name, and make them known. Log which can't."""
-    found: dict[str, Installed] = {}
+    usable: dict[str, Installed] = {}
     for name, entry in _entries().items():
         try:
             executor = load(entry, Executor)
@@ -67,8 +67,8 @@ def installed() -> dict[str, Installed]:
             report(f"executor {name} can't be used: {error}")
         else:
             executors.learn(description, partial(_problems, name, executor))
-            found[name] = Installed(description, _missing(executor))
-    return found
+            usable[name] = Installed(description, _missing(executor))
+    return usable
 
 
 def _check(description: Description) -> None:

@@ -61,15 +61,15 @@ def read_documents(text: str, source: str, progress: Callable[[int, int], None] 
         values = parse(text, ".json" if source.endswith(".json") else "", progress)
     except FormatError as error:
         raise FormatError(f"{source}: {error}") from error
-    found: list[Document] = []
+    documents: list[Document] = []
     for number, value in enumerate(values, 1):
         place = f"{source}, document {number}"
         if isinstance(value, list):
             items: list[Any] = value
-            found += (Document(f"{place}, item {index}", item) for index, item in enumerate(items, 1))
+            documents += (Document(f"{place}, item {index}", item) for index, item in enumerate(items, 1))
         elif value is not None:
-            found.append(Document(place, value))
-    return found
+            documents.append(Document(place, value))
+    return documents
 
 
 def parse(text: str, suffix: str = "", progress: Callable[[int, int], None] | None = None) -> list[Any]:
@@ -81,11 +81,11 @@ def parse(text: str, suffix: str = "", progress: Callable[[int, int], None] | No
         return [_toml(text)]
     if suffix == ".json" or text.lstrip()[:1] in ("{", "["):
         try:
-            found = list(_json(text))
-            _check_depth(found)
+            documents = list(_json(text))
+            _check_depth(documents)
             if _SURROGATE.search(text):
-                _check_characters(found)
-            return found
+                _check_characters(documents)
+            return documents
         except json.JSONDecodeError as error:
             if suffix == ".json":
                 raise FormatError(json_fix(error)) from None
@@ -96,10 +96,10 @@ def parse(text: str, suffix: str = "", progress: Callable[[int, int], None] | No
 
 def parse_one(text: str, suffix: str = "") -> Any:
     """Return the only document of a file; None if it is empty. Raises FormatError."""
-    found = [value for value in parse(text, suffix) if value is not None]
-    if len(found) > 1:
+    documents = [value for value in parse(text, suffix) if value is not None]
+    if len(documents) > 1:
         raise FormatError("has more than one document: keep one")
-    return found[0] if found else None
+    return documents[0] if documents else None
 
 
 def with_texts(value: Any) -> Any:
@@ -137,13 +137,13 @@ def _check_characters(value: object) -> None:
 
 def _toml(text: str) -> object:
     try:
-        found = tomllib.loads(text, parse_float=Number)
+        table = tomllib.loads(text, parse_float=Number)
     except ValueError as error:  # also for a number with too many digits
         raise FormatError(str(error)) from None
     except RecursionError:
         raise _too_deep() from None
-    _check_depth(found)
-    return found
+    _check_depth(table)
+    return table
 
 
 def _json(text: str) -> Iterator[object]:
@@ -164,12 +164,12 @@ def _after_space(text: str, position: int) -> int:
 
 
 def _unique(items: list[tuple[str, Any]]) -> dict[str, Any]:
-    found = dict(items)
-    if len(found) < len(items):
+    mapping = dict(items)
+    if len(mapping) < len(items):
         seen: set[str] = set()
         key = next(key for key, _ in items if key in seen or seen.add(key))
         raise FormatError(_given_twice(key))
-    return found
+    return mapping
 
 
 def _given_twice(key: object) -> str:
@@ -240,8 +240,8 @@ class _Documents:
         before = self._values
         self._values += 1
         if kind is yaml.ScalarEvent:
-            found = _scalar(event)
-            if event.anchor is not None and found is None:
+            value = _scalar(event)
+            if event.anchor is not None and value is None:
                 raise _at(event, "a value can't begin with &")
         elif kind is yaml.AliasEvent:
             return self._alias(event)
@@ -250,17 +250,17 @@ class _Documents:
         elif event.tag not in _COLLECTIONS:
             raise _at(event, "tags are not supported: remove what begins with !")
         elif kind is yaml.SequenceStartEvent:
-            found: Any = []
+            value: Any = []
             while type(item := self._next()) is not yaml.SequenceEndEvent:
-                found.append(self._value(item, depth + 1))
+                value.append(self._value(item, depth + 1))
         else:
-            found = self._mapping(depth + 1)
+            value = self._mapping(depth + 1)
         if event.anchor is not None:
-            self._anchors[event.anchor] = found, self._values - before
-        return found
+            self._anchors[event.anchor] = value, self._values - before
+        return value
 
     def _mapping(self, depth: int) -> dict[Any, Any]:
-        found: dict[Any, Any] = {}
+        mapping: dict[Any, Any] = {}
         merged: list[dict[Any, Any]] = []
         while type(event := self._next()) is not yaml.MappingEndEvent:
             plain = type(event) is yaml.ScalarEvent
@@ -278,13 +278,13 @@ class _Documents:
                 if not all(isinstance(part, dict) for part in parts):
                     raise _at(value_event, "<< needs an object, or a list of them")
                 merged += parts
-            elif key in found:
+            elif key in mapping:
                 raise _at(event, _given_twice(key))
             else:
-                found[key] = value
+                mapping[key] = value
         for part in merged:
-            found = {**part, **found}
-        return found
+            mapping = {**part, **mapping}
+        return mapping
 
     def _alias(self, event: Any) -> Any:
         """Return a copy of the value with an anchor."""

@@ -69,7 +69,7 @@ def version_of(file: str | os.PathLike[str]) -> Version:
     """Return what changes when the file is replaced or written to; None if there is no such file or it is out of
     reach."""
     try:
-        found = os.stat(file)
+        status = os.stat(file)
     except OSError:
         return None
-    return found.st_ino, found.st_ctime_ns, found.st_size
+    return status.st_ino, status.st_ctime_ns, status.st_size

@@ -359,7 +359,7 @@ def bind(address: Address) -> Sockets:
 async def resolve(host: str, port: int) -> list[Address]:
     """Look up the addresses of a name. Raises UnreachableError."""
     try:
-        found = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_DGRAM)
+        addresses = await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_DGRAM)
     except OSError as error:
         raise UnreachableError(f"can't resolve {host}: {error.strerror or error}") from error
-    return list(dict.fromkeys(Address(str(address[0]), port) for *_, address in found))
+    return list(dict.fromkeys(Address(str(address[0]), port) for *_, address in addresses))

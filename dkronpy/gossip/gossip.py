@@ -208,14 +208,14 @@ class Gossip:
     async def join(self, addresses: Iterable[tuple[str, int]]) -> int:
         """Resolve these names, and join through all of them at once. Returns how many nodes answered, not counting this
         one, and logs those that didn't."""
-        found: dict[Address, None] = {}
+        resolved: dict[Address, None] = {}
         for host, port in addresses:
             try:
-                found.update(dict.fromkeys(await resolve(host, port)))
+                resolved.update(dict.fromkeys(await resolve(host, port)))
             except UnreachableError as error:
                 log.warning("can't join: %s", error)
-        found.pop(self.address, None)  # every node may have the same list, which then includes itself
-        return sum(await asyncio.gather(*map(self._join, found)))
+        resolved.pop(self.address, None)  # every node may have the same list, which then includes itself
+        return sum(await asyncio.gather(*map(self._join, resolved)))
 
     async def _join(self, address: Address) -> bool:
         try:

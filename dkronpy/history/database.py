@@ -208,22 +208,22 @@ class DatabaseHistory(History):
         return (await self._read(lambda tables: tables.executions([key]))).get(key)
 
     async def find(self, external_id: str) -> list[Execution]:
-        found = await self._read(lambda tables: tables.find(external_id))
-        return sorted(found, key=newest_first)
+        executions = await self._read(lambda tables: tables.find(external_id))
+        return sorted(executions, key=newest_first)
 
     async def query(self, query: Query, *, limit: int = 100, cursor: str | None = None) -> Slice:
         if limit < 1:
             raise ValueError(f"limit is {limit}; it must be at least 1")
         after = None if cursor is None else decode_cursor(cursor)
         # One more than requested shows whether there is a next page.
-        found = await self._read(lambda tables: tables.page(query, after, limit + 1))
-        more = len(found) > limit
-        return Slice(tuple(found[:limit]), encode_cursor(found[limit - 1]) if more else None)
+        executions = await self._read(lambda tables: tables.page(query, after, limit + 1))
+        more = len(executions) > limit
+        return Slice(tuple(executions[:limit]), encode_cursor(executions[limit - 1]) if more else None)
 
     async def suspects(self, query: Query, text: bytes, *, cursor: str | None = None) -> Slice:
         after = None if cursor is None else decode_cursor(cursor)
-        found, last = await self._read(lambda tables: tables.suspects(query, text, after))
-        return Slice(tuple(found), None if last is None else encode_position(last))
+        suspects, last = await self._read(lambda tables: tables.suspects(query, text, after))
+        return Slice(tuple(suspects), None if last is None else encode_position(last))
 
     async def index(self) -> bool:
         self._indexing, more = await self._write(lambda tables, done=self._indexing: tables.index(done))
@@ -253,8 +253,8 @@ class DatabaseHistory(History):
             return []
         if jobs is not None:
             return counted(dates, await self._read(lambda tables: tables.ends(jobs, *span_of(dates))) if jobs else ())
-        found = {count.date: count for count in await self._read(lambda tables: tables.days(dates[0], dates[-1]))}
-        return [found.get(day) or DayCount(day, 0, 0) for day in dates]
+        counts = {count.date: count for count in await self._read(lambda tables: tables.days(dates[0], dates[-1]))}
+        return [counts.get(day) or DayCount(day, 0, 0) for day in dates]
 
     async def delete(self, job: str, *, until: int) -> int:
         async def delete_batch(tables: Tables) -> int:
@@ -295,8 +295,8 @@ class DatabaseHistory(History):
             await self._write(lambda tables: write_figures(tables, figures))
 
     async def figures_of(self, jobs: Collection[str]) -> dict[str, JobFigures]:
-        found = await self._read(lambda tables: tables.figures_of(jobs)) if jobs else []
-        return {of.job: of for of in found}
+        figures = await self._read(lambda tables: tables.figures_of(jobs)) if jobs else []
+        return {of.job: of for of in figures}
 
     async def figures(self, *, after: str = "", limit: int = 1000) -> Sequence[JobFigures]:
         return await self._read(lambda tables: tables.figures_after(after, limit))

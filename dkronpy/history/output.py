@@ -128,8 +128,8 @@ async def store_chunks(tables: Tables, chunks: Sequence[OutputChunk], limit: Out
                 new.append((key, start, fresh))
             else:
                 end = start + len(fresh)
-                held = await tables.extents(key, start, end)
-                new += [(key, begin, fresh[begin - start : stop - start]) for begin, stop in _gaps(held, start, end)]
+                stored = await tables.extents(key, start, end)
+                new += [(key, begin, fresh[begin - start : stop - start]) for begin, stop in _gaps(stored, start, end)]
         if kept_from > 0:
             trimmed[key] = kept_from
     if new:
@@ -167,20 +167,20 @@ async def read_tails(tables: Tables, lengths: Mapping[Key, int]) -> dict[Key, St
     """Return the last stored bytes of each output, as many as `lengths` says, or fewer if there is a gap among them."""
     if not lengths:
         return {}
-    held = await tables.tails(lengths)
-    found: dict[Key, StoredOutput] = {}
+    stored = await tables.tails(lengths)
+    tails: dict[Key, StoredOutput] = {}
     for key, length in lengths.items():
-        size, pieces = held.get(key, (0, []))
+        size, pieces = stored.get(key, (0, []))
         stretches = joined(pieces, max(size - length, 0), size)
         start, data = stretches[-1] if stretches else (size, b"")
-        found[key] = at_real_place(StoredOutput(start, data, size))
-    return found
+        tails[key] = at_real_place(StoredOutput(start, data, size))
+    return tails
 
 
-def _gaps(held: Sequence[Extent], begin: int, end: int) -> list[tuple[int, int]]:
+def _gaps(stored: Sequence[Extent], begin: int, end: int) -> list[tuple[int, int]]:
     """Return the parts of [begin, end) that are not stored."""
     gaps: list[tuple[int, int]] = []
-    for start, length in held:
+    for start, length in stored:
         if start > begin:
             gaps.append((begin, min(start, end)))
         begin = max(begin, start + length)

@@ -99,8 +99,8 @@ def _day_changes(old: Execution | None, new: Execution) -> list[DayChange]:
 
 async def write_figures(tables: Tables, figures: Sequence[JobFigures]) -> None:
     """Write those figures that are newer than the stored ones."""
-    held = {of.job: of.figures.age for of in await tables.figures_of([of.job for of in figures])}
-    newer = [of for of in figures if of.job not in held or held[of.job] < of.figures.age]
+    stored = {of.job: of.figures.age for of in await tables.figures_of([of.job for of in figures])}
+    newer = [of for of in figures if of.job not in stored or stored[of.job] < of.figures.age]
     if newer:
         await tables.put_figures(newer)
 

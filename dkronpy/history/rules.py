@@ -111,10 +111,10 @@ def span_of(dates: Sequence[str]) -> tuple[int, int]:
 def counted(dates: Sequence[str], ends: Iterable[tuple[int, State, int]]) -> list[DayCount]:
     """Return the counts of these UTC days. `ends` says how many executions ended at a time (ns), as (time, state,
     number)."""
-    found: Counter[tuple[str, bool]] = Counter()
+    counts: Counter[tuple[str, bool]] = Counter()
     for time, state, number in ends:
-        found[_date(time // DAY), state is State.SUCCESS] += number
-    return [DayCount(date, found[date, True], found[date, False]) for date in dates]
+        counts[_date(time // DAY), state is State.SUCCESS] += number
+    return [DayCount(date, counts[date, True], counts[date, False]) for date in dates]
 
 
 def covers(record: Execution, execution: Execution) -> bool:

@@ -69,7 +69,7 @@ async def search(
     The search stops after `patience` seconds, but always examines some executions. The cursor continues after the last
     one examined, which need not match. Raises HistoryError, and ValueError for an invalid cursor."""
     end = time.monotonic() + patience
-    found: list[Execution] = []
+    matches: list[Execution] = []
     while True:
         if criteria.text:
             page = await history.suspects(query, criteria.text.encode(), cursor=cursor)
@@ -78,22 +78,22 @@ async def search(
         examined = 0
         async for batch, matching in _batches(history, page.executions, criteria):
             examined += len(batch)
-            room = limit - len(found)
-            found += matching[:room]
+            room = limit - len(matches)
+            matches += matching[:room]
             if len(matching) >= room:
-                last = found[-1]
+                last = matches[-1]
                 more = page.cursor is not None or last != page.executions[-1]
-                return Slice(tuple(found), encode_cursor(last) if more else None)
+                return Slice(tuple(matches), encode_cursor(last) if more else None)
             if time.monotonic() >= end and examined < len(page.executions):
-                return Slice(tuple(found), encode_cursor(batch[-1]))
+                return Slice(tuple(matches), encode_cursor(batch[-1]))
         if page.cursor is None or time.monotonic() >= end:
-            return Slice(tuple(found), page.cursor)
+            return Slice(tuple(matches), page.cursor)
         cursor = page.cursor
 
 
 async def filtered(history: History, executions: Sequence[Execution], criteria: Criteria) -> list[Execution]:
     """Return the executions that match, in the same order."""
-    return [found async for _, matching in _batches(history, executions, criteria) for found in matching]
+    return [execution async for _, matching in _batches(history, executions, criteria) for execution in matching]
 
 
 async def _batches(

@@ -80,9 +80,9 @@ class Tables(ABC):
         """Return those of the next executions whose output may contain `text`, in order, and the position of the last
         one examined (None at the end)."""
         del text
-        found = await self.page(query, after, LOOKED_AT)
-        last = found[-1] if len(found) == LOOKED_AT else None
-        return found, None if last is None else Position(last.group, last.attempt, last.node, last.job)
+        page = await self.page(query, after, LOOKED_AT)
+        last = page[-1] if len(page) == LOOKED_AT else None
+        return page, None if last is None else Position(last.group, last.attempt, last.node, last.job)
 
     async def index(self, done: Indexed) -> tuple[Indexed, bool]:
         """Index some hundred outputs for `suspects`, where the database has such an index. Return the progress and

@@ -44,7 +44,7 @@ class _IsUser(Enum):
 
 def has_users(text: str) -> bool:
     """Whether the lines name users before their commands. Raises ValueError if it is unclear."""
-    found: dict[_IsUser, tuple[int, str, str]] = {}
+    signs: dict[_IsUser, tuple[int, str, str]] = {}
     for entry in islice(entries(text), _ENOUGH):
         time, *words = words_of(entry.line, 1)
         try:
@@ -54,11 +54,11 @@ def has_users(text: str) -> bool:
             continue
         if words:
             word, rest = words[0], " ".join(words[1:])
-            found.setdefault(_is_user(word, rest, entry.env.get("PATH", PATH)), (entry.number, word, rest))
-    sure = found.get(_IsUser.YES)
-    if sure and _IsUser.NO not in found:
+            signs.setdefault(_is_user(word, rest, entry.env.get("PATH", PATH)), (entry.number, word, rest))
+    sure = signs.get(_IsUser.YES)
+    if sure and _IsUser.NO not in signs:
         return True
-    unsure = sure or (None if _IsUser.NO in found else found.get(_IsUser.PERHAPS))
+    unsure = sure or (None if _IsUser.NO in signs else signs.get(_IsUser.PERHAPS))
     if unsure is None:
         return False
     number, user, command = unsure

@@ -229,8 +229,8 @@ def _settings(job: Mapped) -> list[str]:
     """Return the options with the job's schedule, if it has one that this server can follow."""
     if job.problem or job.source_fires is None:
         return []
-    found = ((name, job.document.get(name)) for name in ("schedule", "timezone"))
-    return [f"--{name} {shlex.quote(str(value))}" for name, value in found if value]
+    fields = ((name, job.document.get(name)) for name in ("schedule", "timezone"))
+    return [f"--{name} {shlex.quote(str(value))}" for name, value in fields if value]
 
 
 def _rescheduled(line: str, match: re.Match[str], job: Mapped) -> str:

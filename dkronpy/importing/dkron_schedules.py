@@ -145,14 +145,14 @@ def _on(day: date, clock: Iterable[tuple[int, ...]], zone: ZoneInfo) -> Iterator
         start = int(midnight.timestamp())
         yield from (start + hour * 3600 + minute * 60 + second for hour, minute, second in clock)
         return
-    found: set[int] = set()
+    days: set[int] = set()
     for hour, minute, second in clock:
         for fold in (0, 1):
             shown = datetime(day.year, day.month, day.day, hour, minute, second, tzinfo=zone, fold=fold)
             time = int(shown.timestamp())
             if datetime.fromtimestamp(time, zone) == shown:
-                found.add(time)
-    yield from sorted(found)
+                days.add(time)
+    yield from sorted(days)
 
 
 # ---- Translates Dkron's schedules into ones that fire at the same times here.

@@ -37,14 +37,14 @@ _INDEX: Final = 8
 def read_boltdb(path: Path, keyspace: str) -> Dump:
     """Read the database file of Dkron 1.x, which may be running. Raises OSError and DumpError."""
     data = _locked(path)
-    found: list[tuple[str, bytes]] = []
+    pairs: list[tuple[str, bytes]] = []
     buckets: set[str] = set()
     try:
         for (bucket, *rest), value in bolt.entries(data):
             buckets.add(bucket.decode("utf-8", "replace"))
             if len(rest) == 1 and bucket == keyspace.encode():
-                found.append((rest[0].decode(), value[_INDEX:]))
-        return from_pairs(found, keyspace)
+                pairs.append((rest[0].decode(), value[_INDEX:]))
+        return from_pairs(pairs, keyspace)
     except (bolt.BoltError, UnicodeDecodeError) as error:
         kind = kind_of_bytes(data[:HEAD], str(path))
         problem = f"it is {kind}" if kind and "import boltdb" not in kind else error
@@ -91,13 +91,13 @@ def _decoded(path: Path) -> object:
         try:
             return msgspec.json.decode(text)
         except (msgspec.DecodeError, RecursionError):  # find out where and why
-            found = parse(text, ".json")
+            documents = parse(text, ".json")
     except ValueError as error:
         kind = "" if data.lstrip()[:1] in (b"[", b"{") else kind_of_bytes(data[:HEAD], str(path))
         raise DumpError(f"{path}: {f'it is {kind}' if kind else error}") from error
-    if not found:
+    if not documents:
         raise DumpError(f"{path}: it is empty")
-    return found[0] if len(found) == 1 else found
+    return documents[0] if len(documents) == 1 else documents
 
 
 # ---- Reads a running Dkron, or another dkronpy server, through its HTTP API.

@@ -52,11 +52,11 @@ def find_place(directory: Path, values: Mapping[str, Any], data_dir: Path | None
 
 
 def _default_data(directory: Path) -> Path:
-    for found in (directory.absolute(), default_directory()):
-        if str(found) in _DATA_OF:
-            return Path(_DATA_OF[str(found)])
-        if found.name == "etc" and found.with_name("var").is_dir():
-            return found.with_name("var")
+    for place in (directory.absolute(), default_directory()):
+        if str(place) in _DATA_OF:
+            return Path(_DATA_OF[str(place)])
+        if place.name == "etc" and place.with_name("var").is_dir():
+            return place.with_name("var")
     return Path("~/.dsari/var").expanduser()
 
 
@@ -133,9 +133,9 @@ def read_dsari(directory: Path, tags: Mapping[str, str], stored: Iterable[Mappin
     names. Raises InvalidConfig."""
     merged = read(directory)
     config = parse(merged)
-    found = documents(config, [parse_job(job) for job in stored if job["hash"] == Hash.DSARI])
-    names = {job.original: job.name for job in found}
-    return Found(merged.values, [_mapped(job, tags) for job in found], names, config.groups, config.warnings)
+    converted = documents(config, [parse_job(job) for job in stored if job["hash"] == Hash.DSARI])
+    names = {job.original: job.name for job in converted}
+    return Found(merged.values, [_mapped(job, tags) for job in converted], names, config.groups, config.warnings)
 
 
 def names_of(ran: Iterable[str], configured: Mapping[str, str]) -> dict[str, str]:
@@ -156,11 +156,11 @@ def with_runs(
 ) -> list[Mapped]:
     """Return the jobs, and those that have run but are no longer in the configuration. Their whole history is kept, as
     in dsari, unless the configuration has a `retention`, or the job exists already and is not to be replaced."""
-    found = {job.name: _keeping_all(job, replace=replace) for job in jobs}
+    kept = {job.name: _keeping_all(job, replace=replace) for job in jobs}
     for original, count in runs.items():
         name = names[original]
-        found[name] = dataclasses.replace(found.get(name) or _retired(name, original), runs=count.total)
-    return list(found.values())
+        kept[name] = dataclasses.replace(kept.get(name) or _retired(name, original), runs=count.total)
+    return list(kept.values())
 
 
 def _keeping_all(job: Mapped, *, replace: bool) -> Mapped:

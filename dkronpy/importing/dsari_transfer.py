@@ -84,9 +84,9 @@ NODE: Final = "dsari"
 
 def executions(run: DsariRun, data_dir: Path | None) -> Iterator[Json]:
     """Yield the execution, several times if its output needs more than one request. Raises OutputError."""
-    found, _ = execution(run)
+    converted, _ = execution(run)
     if data_dir is None:
-        yield found
+        yield converted
         return
     digest = hashlib.sha256()
     size = 0
@@ -96,18 +96,18 @@ def executions(run: DsariRun, data_dir: Path | None) -> Iterator[Json]:
         digest.update(piece)
         size += len(piece)
     if size == len(first):
-        yield found | _output(first)
+        yield converted | _output(first)
         return
     whole = {"output_size": size, "output_sha256": digest.hexdigest()}
     offset = 0
     for piece in output_pieces(data_dir, run):
-        yield found | whole | {"output_offset": offset, "output_base64": base64.b64encode(piece).decode()}
+        yield converted | whole | {"output_offset": offset, "output_base64": base64.b64encode(piece).decode()}
         offset += len(piece)
 
 
 def execution(run: DsariRun) -> tuple[Json, tuple[str, ...]]:
     """Return the execution without its output, and what is left out of it, because the server does not accept it."""
-    found: Json = {
+    document: Json = {
         "group": run.group,
         "attempt": 1,
         "node_name": NODE,
@@ -120,15 +120,15 @@ def execution(run: DsariRun) -> tuple[Json, tuple[str, ...]]:
         "trigger": run.trigger_type,
     }
     if run.trigger_data == run.run_data == "{}":
-        return found, ()
-    found |= _trigger(_data(run.trigger_data)) | _returned(_data(run.run_data))
+        return document, ()
+    document |= _trigger(_data(run.trigger_data)) | _returned(_data(run.run_data))
     try:
-        parse_execution(found, run.job)
+        parse_execution(document, run.job)
     except SpecError as error:
         fields = {field.partition(".")[0] for field, _ in error.errors}
         left_out = tuple(f"{run.id}: {field} {message}" for field, message in error.errors)
-        return {name: value for name, value in found.items() if name not in fields}, left_out
-    return found, ()
+        return {name: value for name, value in document.items() if name not in fields}, left_out
+    return document, ()
 
 
 def _data(text: str) -> dict[str, Any]:
@@ -138,13 +138,13 @@ def _data(text: str) -> dict[str, Any]:
 
 def _trigger(data: dict[str, Any]) -> Json:
     """Return the fields with the content of a trigger file."""
-    found: Json = {}
+    trigger: Json = {}
     for name in ("type", "description"):
         if isinstance(data.get(name), str):
-            found[f"trigger_{name}"] = data.pop(name)
+            trigger[f"trigger_{name}"] = data.pop(name)
     if environment := data.pop("environment", None):
-        found["env"] = environment
-    return found | ({"trigger_data": data} if data else {})
+        trigger["env"] = environment
+    return trigger | ({"trigger_data": data} if data else {})
 
 
 def _returned(data: dict[str, Any]) -> Json:
@@ -197,30 +197,30 @@ def losses(
 def _limits(job: Json, here: Mapping[str, Any]) -> _Limits:
     """Return what the history keeps of a job. `here` is the server's answer to `GET /v1/retention`."""
     ages = {name: None if here[name] is None else round(here[name] * SECOND) for name in ("age", "failed_age")}
-    found: dict[str, int | None] = {**here, **ages, **limits(parse_job(job).retention)}
-    age, failed_count = found["age"] or NO_LIMIT, found["failed_count"]
+    merged: dict[str, int | None] = {**here, **ages, **limits(parse_job(job).retention)}
+    age, failed_count = merged["age"] or NO_LIMIT, merged["failed_count"]
     most = here["max_runs"] or MOST_RUNS
     return _Limits(
-        count=min(found["count"] or MOST_RUNS, most),
+        count=min(merged["count"] or MOST_RUNS, most),
         failed_count=None if failed_count is None else min(failed_count, most),
         age=age,
-        failed_age=found["failed_age"] or age,
-        size=found["size"] or NO_LIMIT,
-        output=min(found["output"] or NO_LIMIT, here["max_output"] or NO_LIMIT),
+        failed_age=merged["failed_age"] or age,
+        size=merged["size"] or NO_LIMIT,
+        output=min(merged["output"] or NO_LIMIT, here["max_output"] or NO_LIMIT),
     )
 
 
 def _deleted(runs: Runs, job: str, kept: _Limits, others: int, now: int) -> Iterator[str]:
     """Say which runs would be deleted. `others` is the number of newer runs from elsewhere."""
-    found = runs.jobs[job]
+    recorded = runs.jobs[job]
     for age, failed in ((kept.age, False), (kept.failed_age, True)):
         if old := runs.ended_before(job, now - age, failed=failed):
             yield f"deletes {'failed' if failed else 'successful'} runs after {format_duration(age)}: {old}"
-    if (many := found.total + others - kept.count) > 0:
-        deleted = min(many, found.total if kept.failed_count is None else found.succeeded)
+    if (many := recorded.total + others - kept.count) > 0:
+        deleted = min(many, recorded.total if kept.failed_count is None else recorded.succeeded)
         yield f"keeps the newest {kept.count} runs: deletes {deleted}"
-    if kept.failed_count is not None and found.failed > kept.failed_count:
-        yield f"keeps the newest {kept.failed_count} failed runs: deletes {found.failed - kept.failed_count}"
+    if kept.failed_count is not None and recorded.failed > kept.failed_count:
+        yield f"keeps the newest {kept.failed_count} failed runs: deletes {recorded.failed - kept.failed_count}"
 
 
 def _cut(runs: Runs, job: str, kept: _Limits, data_dir: Path) -> Iterator[str]:
@@ -270,8 +270,8 @@ def transfer(client: Client, job: str, runs: Iterable[DsariRun], data_dir: Path 
 def _there(client: Client, job: str) -> dict[int, int | None]:
     """Return the groups of dsari's runs that a job has, with the sizes of their outputs: None for a run from
     an earlier release, which imported it without its id and much else."""
-    found = client.executions(job, {"node": NODE, "output_size_limit": "0"}, page=1000)
-    return {run["group"]: run["output_size"] if run["external_id"] else None for run in found}
+    executions = client.executions(job, {"node": NODE, "output_size_limit": "0"}, page=1000)
+    return {run["group"]: run["output_size"] if run["external_id"] else None for run in executions}
 
 
 def _left(runs: Iterable[DsariRun], there: Mapping[int, int | None]) -> Iterator[DsariRun]:

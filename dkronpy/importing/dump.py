@@ -62,7 +62,7 @@ def from_pairs(pairs: Iterable[tuple[str, bytes]], keyspace: str) -> Dump:
         raise DumpError(f"Dkron has no jobs under {keyspace!r}: use --keyspace if it used another keyspace")
     return Dump(
         tuple(jobs[name] for name in sorted(jobs)),
-        {name: tuple(found[place] for place in sorted(found)) for name, found in executions.items()},
+        {name: tuple(places[place] for place in sorted(places)) for name, places in executions.items()},
     )
 
 
@@ -84,19 +84,19 @@ def from_documents(jobs: object, executions: object = None) -> Dump:
     listed: Mapping[str, object] = executions or {}
     return Dump(
         tuple(_checked(job, f"jobs[{index}]") for index, job in enumerate(cast("list[object]", jobs))),
-        {name: _list(found, f"executions.{name}") for name, found in listed.items()},
+        {name: _list(runs, f"executions.{name}") for name, runs in listed.items()},
     )
 
 
 def _by_job(executions: list[object]) -> dict[str, list[object]]:
     """Return the executions of an answer of `GET /v1/jobs/JOB/executions` by their jobs."""
-    found: dict[str, list[object]] = {}
+    grouped: dict[str, list[object]] = {}
     for index, execution in enumerate(executions):
         job = _checked(execution, f"executions[{index}]").get("job_name")
         if not isinstance(job, str):
             raise DumpError(f"executions[{index}].job_name: is missing")
-        found.setdefault(job, []).append(execution)
-    return found
+        grouped.setdefault(job, []).append(execution)
+    return grouped
 
 
 def _list(found: object, place: str) -> tuple[Json, ...]:

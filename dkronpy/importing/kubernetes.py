@@ -62,7 +62,7 @@ def read_cron_jobs(
     `runtime` is the command that runs containers, such as `docker`, or `kubernetes`, where they stay in the cluster. If
     it is "", commands run directly on the node, and pods that are more than a command stay in the cluster."""
     names = Names(prefix)
-    found: list[Mapped] = []
+    jobs: list[Mapped] = []
     others = Counter[str]()
     for place, manifest in _manifests(documents):
         if manifest.get("kind") != "CronJob":
@@ -72,13 +72,13 @@ def read_cron_jobs(
         try:
             _job(draft, manifest, names, runtime)
         except ValueError as error:
-            draft.name = draft.name or names.new(f"item-{len(found) + 1}")
+            draft.name = draft.name or names.new(f"item-{len(jobs) + 1}")
             draft.problem = f"{place}: {error}"
-        found.append(draft.done())
+        jobs.append(draft.done())
     if others:
         kinds = ", ".join(f"{count} {kind}" for kind, count in others.items())
         note(f"only CronJobs are imported. Left out: {kinds}")
-    return found
+    return jobs
 
 
 def with_former_names(found: Iterable[Mapped], stored: Iterable[Mapping[str, Any]], prefix: str) -> list[Mapped]:

@@ -27,42 +27,42 @@ _BOOLEANS: Final = {
 
 
 def object_at(source: Object, key: str, path: str = "") -> Object:
-    found = source.get(key)
-    if found is None:
+    value = source.get(key)
+    if value is None:
         return {}
-    if not isinstance(found, dict):
+    if not isinstance(value, dict):
         raise ValueError(f"{path}{key}: must be an object")
-    return found
+    return value
 
 
 def objects_at(source: Object, key: str) -> list[Object]:
-    found: object = source.get(key) or []
-    if not isinstance(found, list) or not all(isinstance(item, dict) for item in cast("list[object]", found)):
+    value: object = source.get(key) or []
+    if not isinstance(value, list) or not all(isinstance(item, dict) for item in cast("list[object]", value)):
         raise ValueError(f"{key}: must be a list of objects")
-    return found
+    return value
 
 
 def text_at(source: Object, key: str) -> str:
-    found = source.get(key)
-    if found is None:
+    value = source.get(key)
+    if value is None:
         return ""
-    if (written := text_of(found)) is None:
+    if (written := text_of(value)) is None:
         raise ValueError(f"{key}: must be a string")
     return written
 
 
 def boolean_at(source: Object, key: str) -> bool:
-    found = text_at(source, key)
-    if found.lower() not in ("", *_BOOLEANS):
-        raise ValueError(f"{key}: {found[:80]!r} must be true or false")
-    return _BOOLEANS.get(found.lower(), False)
+    text = text_at(source, key)
+    if text.lower() not in ("", *_BOOLEANS):
+        raise ValueError(f"{key}: {text[:80]!r} must be true or false")
+    return _BOOLEANS.get(text.lower(), False)
 
 
 def whole_at(source: Object, key: str) -> int | None:
-    found = text_at(source, key)
-    if found and not re.fullmatch(r"(?:0|[1-9][0-9]{0,17})(?:\.0+)?", found, re.ASCII):
+    text = text_at(source, key)
+    if text and not re.fullmatch(r"(?:0|[1-9][0-9]{0,17})(?:\.0+)?", text, re.ASCII):
         raise ValueError(f"{key}: must be a whole number from 0")
-    return int(found.partition(".")[0]) if found else None
+    return int(text.partition(".")[0]) if text else None
 
 
 def note_left_out(draft: JobDraft, section: Object, known: frozenset[str], path: str) -> None:
@@ -176,8 +176,8 @@ def _env(draft: JobDraft, container: Object) -> dict[str, str]:
 
 
 def _words(container: Object, key: str, env: Mapping[str, str]) -> list[str]:
-    found: object = container.get(key) or []
-    words = [text_of(word) for word in cast("list[object]", found)] if isinstance(found, list) else [None]
+    value: object = container.get(key) or []
+    words = [text_of(word) for word in cast("list[object]", value)] if isinstance(value, list) else [None]
     if None in words:
         raise ValueError(f"template.spec.containers[0].{key}: must be a list of strings")
     return [_replaced(word, env) for word in words if word is not None]

@@ -63,11 +63,11 @@ def mapped(dump: Dump, *, now: int) -> list[Mapped]:
     """Return every job with its executions. `now` is in ns."""
     names = frozenset(str(job.get("name")) for job in dump.jobs)
     taken: dict[str, str] = {}
-    found: list[Mapped] = []
+    jobs: list[Mapped] = []
     for source in dump.jobs:
         original = str(source.get("name"))
         if is_ours(source):
-            found.append(taken_as_is(source, dump.executions.get(original, ())))
+            jobs.append(taken_as_is(source, dump.executions.get(original, ())))
             continue
         name, dialect = name_for(original), dialect_of(source)
         try:
@@ -80,12 +80,12 @@ def mapped(dump: Dump, *, now: int) -> list[Mapped]:
             document["status"] = _status(source, dialect, executions)
             source_fires = None if document.get("parent_job") else _source_fires(source, dialect)
             schedule = source.get("schedule") or ""
-            found.append(
+            jobs.append(
                 Mapped(name, document, "Dkron", "", schedule, executions, tuple(changes), source_fires=source_fires)
             )
         except ValueError as error:
-            found.append(Mapped(name, {}, "Dkron", problem=str(error)))
-    return found
+            jobs.append(Mapped(name, {}, "Dkron", problem=str(error)))
+    return jobs
 
 
 def _source_fires(source: Json, dialect: Dialect) -> SourceFires:
@@ -97,7 +97,7 @@ def _source_fires(source: Json, dialect: Dialect) -> SourceFires:
 
     def read(after: int, count: int) -> list[int]:
         try:
-            found = fires(
+            times = fires(
                 schedule,
                 timezone,
                 dialect,
@@ -108,7 +108,7 @@ def _source_fires(source: Json, dialect: Dialect) -> SourceFires:
             )
         except ValueError:  # its parent is missing, so Dkron never read the schedule
             return []
-        return [fire for fire in found if not expires or fire <= expires]
+        return [fire for fire in times if not expires or fire <= expires]
 
     return read
 
@@ -201,7 +201,7 @@ def _tags(tags: Mapping[str, str], dialect: Dialect) -> tuple[dict[str, str], li
 def _executions(sources: Iterable[Json], job: str) -> tuple[Json, ...]:
     """Return the job's executions. If two have the same group, attempt and node, keep the one that ended last. Dkron's
     list also has executions of jobs whose names only begin with this job's name: skip those."""
-    found: dict[tuple[Any, ...], Json] = {}
+    converted: dict[tuple[Any, ...], Json] = {}
     for source in sources:
         if source.get("job_name") != job:
             continue
@@ -216,9 +216,9 @@ def _executions(sources: Iterable[Json], job: str) -> tuple[Json, ...]:
             "output" if "id" in source else "output_base64": source.get("output", ""),
         }
         key = (document["group"], document["attempt"], document["node_name"])
-        if key not in found or _ended(document) >= _ended(found[key]):
-            found[key] = document
-    return tuple(found.values())
+        if key not in converted or _ended(document) >= _ended(converted[key]):
+            converted[key] = document
+    return tuple(converted.values())
 
 
 def _ended(execution: Json) -> int:
@@ -257,10 +257,10 @@ def _map(value: object, key: str) -> Mapping[str, Any]:
 
 def _texts(source: Json, key: str) -> Mapping[str, str]:
     """Return an object of texts. Other programs write some of them as numbers or booleans. Raises ValueError."""
-    found = _map(source.get(key), key)
-    if any(isinstance(value, (dict, list)) for value in found.values()):
+    mapping = _map(source.get(key), key)
+    if any(isinstance(value, (dict, list)) for value in mapping.values()):
         raise ValueError(f"{key}: must be an object of strings")
-    return {name: _as_text(value) for name, value in found.items() if value is not None}
+    return {name: _as_text(value) for name, value in mapping.items() if value is not None}
 
 
 def _as_text(value: object) -> str:

@@ -151,13 +151,13 @@ def _lines(path: Path, above: tuple[Path, ...], note: Callable[[str], None]) -> 
 
 def _files(folder: Path) -> list[Path]:
     """Return the files of an `include_dir` in NRPE's order; the directory itself if it can't be read."""
-    found: list[Path] = []
+    files: list[Path] = []
     try:
         for path in sorted(folder.iterdir()):
             if path.suffix == ".cfg":
-                found += [path] if path.is_file() else []
+                files += [path] if path.is_file() else []
             elif path.is_dir() and not path.name.startswith("."):
-                found += _files(path)
+                files += _files(path)
     except OSError:
         return [folder]
-    return found
+    return files

@@ -122,8 +122,8 @@ class Calendar:
         parts = (self.years, self.months, self.days, self.hours, self.minutes, self.seconds)
         if self.weekdays or self.from_end or any(len(part) != 1 for part in parts):
             return None
-        found = self.fires(-1, 1)
-        return found[0] if found else None
+        first = self.fires(-1, 1)
+        return first[0] if first else None
 
     def _cron(self) -> str:
         """Return a cron expression; "" if that is not possible."""
@@ -220,14 +220,14 @@ def _zone(name: str) -> str:
 
 
 def _weekdays(text: str) -> frozenset[int]:
-    found: set[int] = set()
+    days: set[int] = set()
     for item in text.rstrip(",").split(","):
         first, _, last = item.replace("..", "-").partition("-")
         begin, end = _weekday(first), _weekday(last or first)
         if begin > end:
             raise CalendarError(f"{item!r} is in the wrong order: weeks begin with Monday")
-        found.update(range(begin, end + 1))
-    return frozenset(found) if len(found) < 7 else frozenset()
+        days.update(range(begin, end + 1))
+    return frozenset(days) if len(days) < 7 else frozenset()
 
 
 def _weekday(text: str) -> int:
@@ -252,7 +252,7 @@ def _values(text: str, what: str, low: int, high: int, *, from_end: bool = False
     """Return the values of a part; an empty set for any."""
     if text == "*":
         return frozenset()
-    found: set[int] = set()
+    values: set[int] = set()
     for item in text.split(","):
         match = _ITEM.fullmatch(item)
         if match is None:
@@ -274,12 +274,12 @@ def _values(text: str, what: str, low: int, high: int, *, from_end: bool = False
             why = f"{begin} plus the step is more than {high}, so systemd ignores the setting"
             raise CalendarError(f"{item!r} is not a valid {what}: {why}: write {begin}")
         if from_end and step and not last:
-            found.update(range(begin, 0, -int(step)))
+            values.update(range(begin, 0, -int(step)))
         else:
-            found.update(range(begin, (high if step and not last else end) + 1, int(step or 1)))
-    if not found:
+            values.update(range(begin, (high if step and not last else end) + 1, int(step or 1)))
+    if not values:
         raise CalendarError(f"{text!r}: all of its years are out of range")
-    return frozenset(found) if len(found) <= high - low else frozenset()
+    return frozenset(values) if len(values) <= high - low else frozenset()
 
 
 def _year(number: int) -> int:
@@ -292,13 +292,13 @@ def _numbers(values: Iterable[int]) -> str:
 
 def _field(values: frozenset[int], low: int, high: int) -> str:
     """Return a set as a cron field, as short as possible."""
-    found = sorted(values)
-    if not found:
+    ordered = sorted(values)
+    if not ordered:
         return "*"
-    steps = {after - before for before, after in pairwise(found)}
-    if len(found) > 2 and len(steps) == 1:
+    steps = {after - before for before, after in pairwise(ordered)}
+    if len(ordered) > 2 and len(steps) == 1:
         (step,) = steps
-        if found[0] == low and found[-1] + step > high:
+        if ordered[0] == low and ordered[-1] + step > high:
             return f"*/{step}"
-        return f"{found[0]}-{found[-1]}" + (f"/{step}" if step > 1 else "")
-    return _numbers(found)
+        return f"{ordered[0]}-{ordered[-1]}" + (f"/{step}" if step > 1 else "")
+    return _numbers(ordered)

@@ -33,11 +33,11 @@ if TYPE_CHECKING:
 def with_executors(client: Client, jobs: Iterable[Mapped]) -> list[Mapped]:
     """Return the jobs with a problem if the cluster has no such executor, and with a change if no node can run it yet.
     From then on, this process checks the options of all executors as the servers do."""
-    found = [*jobs]
-    if not any(map(_executor, found)):
-        return found
+    checked = [*jobs]
+    if not any(map(_executor, checked)):
+        return checked
     nodes = _learn(client)
-    return [_compared(job, _executor(job), nodes) for job in found]
+    return [_compared(job, _executor(job), nodes) for job in checked]
 
 
 def _executor(job: Mapped) -> str:
@@ -108,8 +108,8 @@ class FiresHere:
     def _next(self, job: Job) -> list[Fire]:
         if self._exclusions is None or not (job.timezone or self._server_zone):
             document = job.document()
-            found = self._client.preview({key: document[key] for key in ("name", *TIMING)}, count=COUNT)
-            return [{"time": fire["time"], "local": fire["local"]} for fire in found]
+            preview = self._client.preview({key: document[key] for key in ("name", *TIMING)}, count=COUNT)
+            return [{"time": fire["time"], "local": fire["local"]} for fire in preview]
         job = msgspec.structs.replace(job, timezone=job.timezone or self.zone, disabled=False)
         schedule = compiled(job)
         fires = self._exclusions.next_fires(job, schedule, self._now, COUNT)

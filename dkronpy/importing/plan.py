@@ -202,10 +202,10 @@ def _is_written(document: Json, stored: Mapping[str, Any]) -> bool:
 
 def _differences(old: Mapping[str, Any], new: Json) -> list[str]:
     """Return the fields in which a job differs, except for its place in the source."""
-    found = [name for name, value in new.items() if (value or None) != (old.get(name) or None)]
-    if "metadata" in found and _own(old["metadata"]) == _own(new["metadata"]):
-        found.remove("metadata")
-    return found
+    changed = [name for name, value in new.items() if (value or None) != (old.get(name) or None)]
+    if "metadata" in changed and _own(old["metadata"]) == _own(new["metadata"]):
+        changed.remove("metadata")
+    return changed
 
 
 def _own(metadata: Mapping[str, str] | None) -> Json:

@@ -71,13 +71,13 @@ def _etcd(access: Access) -> Pairs:
         store = make(StoreAccess(access.machines, user=access.user, password=access.password, timeout=TIMEOUT))
         await store.open()
         try:
-            found: list[tuple[str, bytes]] = []
+            pairs: list[tuple[str, bytes]] = []
             after, more = "", True
             while more:
                 page = await store.list(f"{access.keyspace}/", after=after, limit=_AT_ONCE)
-                found += [(entry.key, entry.value) for entry in page.entries]
+                pairs += [(entry.key, entry.value) for entry in page.entries]
                 after, more = page.entries[-1].key if page.entries else after, page.more
-            return found
+            return pairs
         finally:
             await store.close()
 

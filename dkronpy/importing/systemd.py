@@ -46,7 +46,7 @@ def read_timers(paths: Iterable[Path], prefix: str, now: int) -> list[Mapped]:
 
     Raises OSError if a timer can't be read."""
     names = Names(prefix)
-    found: list[Mapped] = []
+    jobs: list[Mapped] = []
     seen: set[Path] = set()
     for given in paths:
         by_name = str(given) == given.name and not given.exists()
@@ -66,8 +66,8 @@ def read_timers(paths: Iterable[Path], prefix: str, now: int) -> list[Mapped]:
             _job(draft, load(given.name, path, folders), folders, now)
         except ValueError as error:
             draft.problem = str(error)
-        found.append(draft.done())
-    return found
+        jobs.append(draft.done())
+    return jobs
 
 
 def _job(draft: JobDraft, timer: Unit, folders: Sequence[Path], now: int) -> None:
@@ -104,8 +104,8 @@ def _service(timer: Unit, folders: Sequence[Path], expand: Specifiers) -> Unit:
 
 
 def _when(draft: JobDraft, timer: Unit, expand: Specifiers, now: int) -> None:
-    settings = {key: found for key in TIMES if (found := timer.all("Timer", key))}
-    draft.schedule = "; ".join(f"{one.key}={one.text}" for found in settings.values() for one in found)
+    settings = {key: values for key in TIMES if (values := timer.all("Timer", key))}
+    draft.schedule = "; ".join(f"{one.key}={one.text}" for values in settings.values() for one in values)
     if not settings and not any(_is_true(timer, key) for key in _EVENTS):
         raise UnitError(f"{timer.path} has no time, so systemd doesn't start it: add OnCalendar=")
     calendars = [one.read(lambda text: parse_calendar(bare(expand(text)))) for one in settings.get("OnCalendar", ())]

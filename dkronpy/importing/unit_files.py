@@ -54,8 +54,8 @@ class Unit:
 
     def last(self, section: str, key: str, default: str = "") -> Setting:
         """Return a setting's last value, which is the one that applies."""
-        found = self.all(section, key)
-        return found[-1] if found else Setting(key, default, str(self.path))
+        values = self.all(section, key)
+        return values[-1] if values else Setting(key, default, str(self.path))
 
 
 def read_unit(name: str, path: Path, drop_ins: list[Path]) -> Unit:
@@ -185,12 +185,12 @@ def _drop_ins(name: str, folders: Sequence[Path]) -> list[Path]:
     names = [name, _template(name), *(f"{stem[:end]}.{kind}" for end in reversed(dashes))]
     places = [folder / f"{one}.d" for folder in folders for one in names if one]
     places += [folder / f"{kind}.d" for folder in folders]  # for all units of this type
-    found: dict[str, Path] = {}
+    files: dict[str, Path] = {}
     for place in places:
         for path in place.glob("*.conf"):
             if not path.name.startswith(".") and path.exists():
-                found.setdefault(path.name, path)
-    return [found[file] for file in sorted(found) if not _is_masked(found[file])]
+                files.setdefault(path.name, path)
+    return [files[file] for file in sorted(files) if not _is_masked(files[file])]
 
 
 def _template(name: str) -> str:

@@ -42,15 +42,15 @@ def variables(path: Path) -> dict[str, str]:
         return {}
     except FormatError as error:
         raise UnitError(f"{path}: {error}") from error
-    found: dict[str, str] = {}
+    variables: dict[str, str] = {}
     for number, line in enumerate(text.split("\n"), 1):
         match = _LINE.fullmatch(line)
         if match is None:
             fix = "write NAME='value', which systemd and a shell read alike"
             raise UnitError(f"{path}, line {number}: jobs read this file with a shell: {fix}")
         if match[1]:
-            found[match[1]] = match[2] or match[3] or match[4] or ""
-    return found
+            variables[match[1]] = match[2] or match[3] or match[4] or ""
+    return variables
 
 
 # ---- Turns systemd's services into configurations of the `shell` executor.
@@ -159,13 +159,13 @@ def _commands(service: Unit, expand: Specifiers, env: dict[str, str], from_files
     """Return the service's commands in order."""
     known = {name: value for name, value in env.items() if name not in from_files}
     split = [name for name, value in from_files.items() if not splits_alike(value)]
-    found: list[Command] = []
+    commands: list[Command] = []
     for setting in (setting for key in _in_order(service) for setting in service.all("Service", key)):
         if name := next((name for name in split if f"${name}" in setting.text.split()), ""):
             why = f"a shell splits ${name}, which an EnvironmentFile sets, differently than systemd"
             raise UnitError(f"{setting.place}: {why}: write the arguments here")
-        found += setting.read(lambda text: commands_of(text, expand, known))
-    return found
+        commands += setting.read(lambda text: commands_of(text, expand, known))
+    return commands
 
 
 def _in_order(service: Unit) -> tuple[str, ...]:

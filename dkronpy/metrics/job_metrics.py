@@ -44,13 +44,13 @@ def quantiles_among(values: Sequence[float], wanted: Sequence[float]) -> tuple[f
     ordered = sorted(values)
     if not ordered:
         return ()
-    found: list[float] = []
+    quantiles: list[float] = []
     for quantile in wanted:
         place = (len(ordered) - 1) * quantile
         below = int(place)
         above = min(below + 1, len(ordered) - 1)
-        found.append(ordered[below] + (ordered[above] - ordered[below]) * (place - below))
-    return tuple(found)
+        quantiles.append(ordered[below] + (ordered[above] - ordered[below]) * (place - below))
+    return tuple(quantiles)
 
 
 def _read(digest: bytes) -> TDigest:
@@ -286,11 +286,11 @@ def _dsari_names(rows: Collection[JobRow]) -> dict[str, str]:
     """Return the names in dsari of those jobs that have another here. A copy of a job has the same, but labels must be
     unique: the first job by name keeps it."""
     here = {row.job for row in rows}
-    found: dict[str, str] = {}
+    names: dict[str, str] = {}
     for row in rows:
         if (name := row.dsari_name) and name not in here:
-            found[name] = min(found.get(name, row.job), row.job)
-    return {job: name for name, job in found.items()}
+            names[name] = min(names.get(name, row.job), row.job)
+    return {job: name for name, job in names.items()}
 
 
 def _job(name: str) -> str:

@@ -157,8 +157,8 @@ class Access:
     """What roles for all jobs allow. Most callers have one, and each request asks several times."""
 
     def __post_init__(self) -> None:
-        found = frozenset(need for role in self.roles if role.for_all for need in Need if role.grants(need))
-        object.__setattr__(self, "_everywhere", found)
+        granted = frozenset(need for role in self.roles if role.for_all for need in Need if role.grants(need))
+        object.__setattr__(self, "_everywhere", granted)
 
     def allows(self, need: Need, name: str = "", job: Job | None = None) -> bool:
         """Whether a role allows this with the job of that name (`job` is its definition, if it exists), or without a
@@ -192,8 +192,8 @@ def refusals(access: Access, old: Job | None, new: Job) -> Sequence[Refusal]:
     and allows what it does. `old` is None for a new job."""
     if access.allows_all(Need.EDIT_ALL):  # by a role without any limits
         return []
-    found = [_refusals(role, old, new) for role in access.roles if role.grants(Need.EDIT)]
-    return min(found, key=len, default=[("", "your roles don't allow you to write jobs")])
+    by_role = [_refusals(role, old, new) for role in access.roles if role.grants(Need.EDIT)]
+    return min(by_role, key=len, default=[("", "your roles don't allow you to write jobs")])
 
 
 def env_refusals(access: Access, job: Job, env: Mapping[str, str]) -> Sequence[Refusal]:

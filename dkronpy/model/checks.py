@@ -72,12 +72,12 @@ def worst(found: Iterable[CheckStatus]) -> CheckStatus:
 
 def figures(output: bytes) -> list[Figure]:
     """Return the performance data in a plugin's output. Malformed items and repeated labels are skipped."""
-    found: dict[str, Figure] = {}
+    figures: dict[str, Figure] = {}
     for figure in _figures(output.decode("utf-8", "replace")):
-        found.setdefault(figure.label, figure)
-        if len(found) == MAX_FIGURES:
+        figures.setdefault(figure.label, figure)
+        if len(figures) == MAX_FIGURES:
             break
-    return list(found.values())
+    return list(figures.values())
 
 
 def _figures(text: str) -> Iterator[Figure]:

@@ -90,7 +90,7 @@ class Dependency(Document, frozen=True, gc=False, omit_defaults=True):
 
     def condition(self, parent: str) -> Outcome | None:
         """Return the outcome that this parent's run must have; None if the job does not depend on it."""
-        return next((found.on for found in self.parents if found.job == parent), None)
+        return next((each.on for each in self.parents if each.job == parent), None)
 
 
 # ---- The graph of jobs and their parents: ancestors, loops, and an order in which parents come first.
@@ -139,10 +139,10 @@ def generations(jobs: Mapping[str, Collection[str]]) -> list[list[str]]:
     for name, parents in left.items():
         for parent in parents:
             children.setdefault(parent, []).append(name)
-    found: list[list[str]] = []
+    layers: list[list[str]] = []
     wave = [name for name, parents in left.items() if not parents]
     while wave:
-        found.append(wave)
+        layers.append(wave)
         following: list[str] = []
         for name in wave:
             del left[name]
@@ -153,7 +153,7 @@ def generations(jobs: Mapping[str, Collection[str]]) -> list[list[str]]:
         wave = following
     if left:
         raise LoopError(_loop(left))
-    return found
+    return layers
 
 
 def _loop(left: Mapping[str, Collection[str]]) -> list[str]:

@@ -49,7 +49,7 @@ _SHOWS_KIND: Final = frozenset({"string_type", "bool_type", "int_type", "float_t
 
 def field_errors(error: ValidationError) -> list[tuple[str, str]]:
     """Return pydantic's errors as (field, message), as `SpecError` holds them."""
-    return [(_field(found), _message(found)) for found in error.errors(include_url=False)]
+    return [(_field(problem), _message(problem)) for problem in error.errors(include_url=False)]
 
 
 def _field(found: ErrorDetails) -> str:

@@ -25,8 +25,8 @@ def placeholder(name: str) -> str:
 
 def as_placeholder(value: Any) -> Any:
     """Return the placeholder for an object such as `{secret: NAME}`, and anything else as it is."""
-    if isinstance(value, dict) and len(found := cast("dict[str, object]", value)) == 1:
-        name = found.get("secret")
+    if isinstance(value, dict) and len(fields := cast("dict[str, object]", value)) == 1:
+        name = fields.get("secret")
         return placeholder(name) if isinstance(name, str) else value
     return value
 
@@ -82,13 +82,13 @@ def as_env(value: Any) -> Any:
         return {name: as_placeholder(text) for name, text in cast("dict[str, Any]", value).items()}
     if not isinstance(value, list):
         return value
-    found: dict[str, Any] = {}
+    variables: dict[str, Any] = {}
     for item in cast("list[object]", value):
         for name, text in _entry(item):
-            if name in found:
+            if name in variables:
                 raise ValueError(f"{name[:80]} appears twice: remove one of them")
-            found[name] = as_placeholder(text)
-    return found
+            variables[name] = as_placeholder(text)
+    return variables
 
 
 def environment_text(value: Any) -> str:
@@ -97,11 +97,11 @@ def environment_text(value: Any) -> str:
         if value.lstrip()[:1] == "{":
             return _json_with_texts(value)
         return _on_one_line(value) if "\n" in value or value.rstrip()[-1:] == "," else value
-    found = as_env(value)
-    if not isinstance(found, dict):
+    variables = as_env(value)
+    if not isinstance(variables, dict):
         raise ValueError(f"must be an object such as {{A: 1}}, a list or text, not {kind(value)}")
     env: dict[str, str] = {}
-    for name, item in cast("dict[str, Any]", found).items():
+    for name, item in cast("dict[str, Any]", variables).items():
         text = as_text(item)
         if not isinstance(text, str):
             fix = 'write "" for an empty one' if item is None else "write a single value"
@@ -122,22 +122,22 @@ def _json_with_texts(text: str) -> str:
 
 def env_mistakes(text: str) -> list[str]:
     """Return messages about likely mistakes in a job's `env`, each with its fix."""
-    found: list[str] = []
+    mistakes: list[str] = []
     env = parse_environment(text) if text else {}
     as_object = text.lstrip()[:1] == "{"
     for name, value in env.items():
         unset = next((match[0] for match in _REFERENCE.finditer(value) if match[1] in env or match[1] in _USUAL), "")
         if unset:
-            found.append(f"{unset} in the value of {name} is not replaced: write its value")
+            mistakes.append(f"{unset} in the value of {name} is not replaced: write its value")
         elif as_object:
             continue
         elif len(value) > 1 and value[0] == value[-1] and value[0] in "'\"":
-            found.append(f"the quotes are part of the value of {name}: remove them, or write env as an object")
+            mistakes.append(f"the quotes are part of the value of {name}: remove them, or write env as an object")
         elif further := _FURTHER.search(value):
-            found.append(
+            mistakes.append(
                 f"{further[further.lastindex or 0][:40]!r} is part of the value of {name}: write env as an object"
             )
-    return found
+    return mistakes
 
 
 def _on_one_line(text: str) -> str:

@@ -279,8 +279,8 @@ def parse_job(data: object, further: Callable[[Job], Iterable[tuple[str, str]]] 
         unread = {field.partition(".")[0] for field, _ in error.errors}
         readable = {field: value for field, value in cast("dict[str, Any]", data).items() if field not in unread}
         job = validated(Job, {"name": "unnamed", **readable})
-    found = [*_contradictions(job, started=not unread.isdisjoint(_STARTING)), *further(job)]
-    errors += [(field, message) for field, message in found if field.partition(".")[0] not in unread]
+    problems = [*_contradictions(job, started=not unread.isdisjoint(_STARTING)), *further(job)]
+    errors += [(field, message) for field, message in problems if field.partition(".")[0] not in unread]
     if errors:
         raise SpecError(errors)
     return job

@@ -160,8 +160,8 @@ _OWN: Final[Mapping[str, _Readers]] = {
 @functools.lru_cache(100)
 def _readers(executor: Description) -> _Readers:
     by_type = _BY_TYPE if executor.name in BUILT_IN else {**_BY_TYPE, OptionType.TEXT: _text}
-    found = {option.name: by_type[option.type] for option in executor.options if option.type in by_type}
-    return {**found, **_OWN.get(executor.name, {})}
+    readers = {option.name: by_type[option.type] for option in executor.options if option.type in by_type}
+    return {**readers, **_OWN.get(executor.name, {})}
 
 
 _PROCESSOR: Final[_Readers] = dict.fromkeys(("forward", "onSuccess"), _switch)

@@ -249,8 +249,8 @@ def check_index(text: str) -> str:
 
 
 def _emails(text: str) -> tuple[str, ...]:
-    found = tuple(address.strip() for address in text.split(",") if address.strip())
-    for address in found:
+    addresses = tuple(address.strip() for address in text.split(",") if address.strip())
+    for address in addresses:
         if not _MAIL.fullmatch(address):
             raise ValueError(f"{address[:80]!r} is not a mail address: write addresses separated by commas")
-    return found
+    return addresses

@@ -268,9 +268,9 @@ class Backfill(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     def ranges(self, started: int) -> tuple[tuple[int, int], ...]:
         """Return `before` together with the fires that this backfill has `started`."""
-        found = [*self.before, (self.fires[0], self.fires[started - 1])] if started else list(self.before)
+        ranges = [*self.before, (self.fires[0], self.fires[started - 1])] if started else list(self.before)
         merged: list[tuple[int, int]] = []
-        for first, last in sorted(found):
+        for first, last in sorted(ranges):
             if merged and first <= merged[-1][1]:
                 merged[-1] = (merged[-1][0], max(last, merged[-1][1]))
             else:

@@ -44,8 +44,8 @@ _LOOKALIKE: Final = re.compile(r"(?<![^\s=])(?:[“”„‘‚]|[–—](?=\w))
 def lookalike(command: str) -> str:
     """Return the first character in a command that only looks like a quote, a hyphen or a blank; "" if there is none.
     What is in plain quotes is text."""
-    found = None if command.isascii() else _LOOKALIKE.search(_QUOTED.sub("x", command))
-    return found[0] if found else ""
+    match = None if command.isascii() else _LOOKALIKE.search(_QUOTED.sub("x", command))
+    return match[0] if match else ""
 
 
 def shell_syntax(command: str) -> tuple[str, ...]:
@@ -57,18 +57,18 @@ def shell_syntax(command: str) -> tuple[str, ...]:
     words = _QUOTED.sub("x", command).split()
     expanding = not any(map(_READS_DOLLARS.fullmatch, words))
     plain = _QUOTED.sub(lambda quoted: _masked(quoted[0], expanding=expanding), command)
-    found: dict[str, None] = {}
+    syntax: dict[str, None] = {}
     before = ""
     for word in plain.split():
         for match in _SYNTAX.finditer(word):
             text = match[0] if match["operator"] else match[0][0]
             if not _is_text(text, word, before):
-                found[text] = None
+                syntax[text] = None
         before = word
     later = [line.strip() for line in plain.strip().split("\n")[1:]]
     if "\\" in plain or any(line and line[0] != "-" for line in later):
-        found["line breaks"] = None
-    return tuple(found)
+        syntax["line breaks"] = None
+    return tuple(syntax)
 
 
 def _masked(quoted: str, *, expanding: bool) -> str:

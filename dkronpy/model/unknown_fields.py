@@ -89,16 +89,16 @@ def unknown_fields(
         return []
     fields = cast("dict[Any, Any]", data)
     names = _form(record)[0]
-    found = _unknown(record, {key: fields[key] for key in fields if key in names or key not in ignored}, "", ())
-    return list(islice(found, MAX_FOUND))
+    unknown = _unknown(record, {key: fields[key] for key in fields if key in names or key not in ignored}, "", ())
+    return list(islice(unknown, MAX_FOUND))
 
 
 def check_names(data: Mapping[str, object], known: Collection[str]) -> None:
     """Raise SpecError if one of the known fields is missing, but is given under another name, such as `until` for `to`.
     For requests in which its default does harm."""
     names = {_plain(name): name for name in known if name not in data}
-    found = ((key, names.get(ours)) for key in data if key not in known for ours in _OTHER_NAMES.get(_plain(key), ()))
-    if errors := [(key, f"unknown field; did you mean {ours}?") for key, ours in found if ours]:
+    pairs = ((key, names.get(ours)) for key in data if key not in known for ours in _OTHER_NAMES.get(_plain(key), ()))
+    if errors := [(key, f"unknown field; did you mean {ours}?") for key, ours in pairs if ours]:
         raise SpecError(errors)
 
 
@@ -150,9 +150,9 @@ def _unknown_options(job: dict[Any, Any], outer: Collection[str]) -> Iterator[tu
     """Yield the options that neither the job's executor nor its processors read. Those of an unknown executor are not
     known either."""
     executor, config, configs = job.get("executor"), job.get("executor_config"), job.get("processors")
-    found = _described(executor)
-    if isinstance(config, dict) and (not executor or found or _described(as_choice(executor))):
-        known = _executor_options(found)
+    described = _described(executor)
+    if isinstance(config, dict) and (not executor or described or _described(as_choice(executor))):
+        known = _executor_options(described)
         yield from _problems(cast("dict[Any, Any]", config), known, "executor_config.", (), outer, _of_others)
     if isinstance(configs, dict):
         for name, options in cast("dict[Any, Any]", configs).items():
@@ -189,7 +189,7 @@ def _problems(
 def _form(record: type[Document]) -> tuple[frozenset[str], dict[str, type[Document]]]:
     """Return the names of a record's fields, and the records that these contain."""
     fields = written_fields(record)
-    inside = {field.encode_name: found for field in fields if (found := _record_in(field.type)) is not None}
+    inside = {field.encode_name: inner for field in fields if (inner := _record_in(field.type)) is not None}
     return frozenset(field.encode_name for field in fields), inside
 
 
@@ -210,7 +210,7 @@ def _record_in(annotation: Any) -> type[Document] | None:
         return annotation
     if get_origin(annotation) is dict:
         return None
-    return next((found for part in get_args(annotation) if (found := _record_in(part)) is not None), None)
+    return next((record for part in get_args(annotation) if (record := _record_in(part)) is not None), None)
 
 
 class _Asked(dict[str, str]):
@@ -239,7 +239,9 @@ def _described(executor: object) -> Description | None:
 def _of_others(option: str) -> str:
     """Say which executors have an option."""
     having = [
-        name for name, found in sorted(executors.known().items()) if option in {each.name for each in found.options}
+        name
+        for name, executor in sorted(executors.known().items())
+        if option in {each.name for each in executor.options}
     ]
     return f"; it is an option of {' and '.join(having)}" if having else ""
 

@@ -102,16 +102,16 @@ class Limits(NamedTuple):
 
 def refusal(order: Order, limits: Limits) -> str:
     """Return why the limits forbid the order; "" if they don't. Looks up users, which may take long."""
-    if found := refused_executor(order.executor, limits):
-        return found
+    if reason := refused_executor(order.executor, limits):
+        return reason
     try:
         config = parse_config(order.executor, order.config)
     except ConfigError:
         return ""  # the runner says what is wrong, and starts nothing
     if not isinstance(config, ShellConfig):
         return ""
-    if limits.users is not None and (found := _refused_user(config, limits.users)):
-        return found
+    if limits.users is not None and (reason := _refused_user(config, limits.users)):
+        return reason
     return "" if limits.commands is None else _refused_command(order, config, limits.commands)
 
 

@@ -63,8 +63,8 @@ class JobFacts(msgspec.Struct, frozen=True):
     def failed(self) -> tuple[Execution, ...]:
         """The executions that did not succeed. Those that failed by themselves come before those that lost their
         node."""
-        found = (execution for execution in self.run if not execution.success)
-        return tuple(sorted(found, key=lambda execution: execution.state in (State.LOST, State.MISSED)))
+        failures = (execution for execution in self.run if not execution.success)
+        return tuple(sorted(failures, key=lambda execution: execution.state in (State.LOST, State.MISSED)))
 
 
 class Facts(msgspec.Struct, frozen=True):
@@ -115,32 +115,32 @@ class Gatherer:
 
     async def gather(self, notification: Notification, now: int, public_url: str) -> Facts:
         """Return the facts for a notification. Those that can't be read in time are missing."""
-        found = [self._known(subject) for subject in notification.subjects]
-        for index in sorted(range(len(found)), key=lambda index: _rank(found[index].subject))[:DETAILED]:
-            found[index] = replace(found[index], detailed=True, next=self._next(found[index].job, now))
+        subjects = [self._known(subject) for subject in notification.subjects]
+        for index in sorted(range(len(subjects)), key=lambda index: _rank(subjects[index].subject))[:DETAILED]:
+            subjects[index] = replace(subjects[index], detailed=True, next=self._next(subjects[index].job, now))
         complete = True
         for read in (self._with_history, self._with_changes):
             try:
                 async with asyncio.timeout(PATIENCE):
-                    for index, facts in enumerate(found):
+                    for index, facts in enumerate(subjects):
                         if facts.job is not None:
-                            found[index] = await read(facts)
+                            subjects[index] = await read(facts)
             except (HistoryError, StoreError, TimeoutError) as error:
                 log.warning("a notification lacks details: %s", error or "the store or the history does not answer")
                 complete = False
-        return Facts(notification, tuple(found), now, public_url, complete)
+        return Facts(notification, tuple(subjects), now, public_url, complete)
 
     def _known(self, subject: Subject) -> JobFacts:
         """Return what this server has in memory."""
-        held = self._mirror.jobs.get(subject.name)
-        if held is None or not subject.outage.of_job:
+        stored = self._mirror.jobs.get(subject.name)
+        if stored is None or not subject.outage.of_job:
             return JobFacts(subject)
-        job = held.value
+        job = stored.value
         state = self._mirror.states.get(job.name)
         now = None if state is None else state.value.outage
         if now is not None and now.ended and now.since == subject.outage.since:
             subject = Subject(subject.name, now)  # it has ended since the notification was made
-        runs = [held.value for held in self._mirror.executions.get(job.name, {}).values()]
+        runs = [stored.value for stored in self._mirror.executions.get(job.name, {}).values()]
         return JobFacts(
             subject,
             job,
@@ -152,7 +152,7 @@ class Gatherer:
         schedule = None if job is None else readable_schedule(job)
         if job is None or schedule is None:
             return None
-        exclusions = Exclusions({name: held.value for name, held in self._mirror.calendars.items()})
+        exclusions = Exclusions({name: stored.value for name, stored in self._mirror.calendars.items()})
         return exclusions.next_fire(job, schedule, now)
 
     async def _with_history(self, facts: JobFacts) -> JobFacts:
@@ -229,8 +229,8 @@ def _has_failed(run: Sequence[Execution]) -> bool:
 
 
 def _last_attempts(executions: Iterable[Execution]) -> tuple[Execution, ...]:
-    found = tuple(executions)
-    return tuple(sorted(Run(found).last_attempts(), key=lambda execution: execution.node)) if found else ()
+    attempts = tuple(executions)
+    return tuple(sorted(Run(attempts).last_attempts(), key=lambda execution: execution.node)) if attempts else ()
 
 
 def _success(execution: Execution) -> Success:

@@ -194,10 +194,10 @@ def sender_of(mail: Mail | None, settings: Settings) -> str:
 
 def addresses(text: str) -> list[str]:
     """Return the addresses in a job's `owner_email`. Raises NotSent if there is none."""
-    found = [address for _, address in getaddresses([one_line(text, 10_000)]) if MAIL_ADDRESS.fullmatch(address)]
-    if not found:
+    addresses = [address for _, address in getaddresses([one_line(text, 10_000)]) if MAIL_ADDRESS.fullmatch(address)]
+    if not addresses:
         raise NotSent(f"{one_line(text, 100)!r} is not a mail address: correct the job's owner_email")
-    return list(dict.fromkeys(found))
+    return list(dict.fromkeys(addresses))
 
 
 def compose(

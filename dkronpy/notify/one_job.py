@@ -43,10 +43,10 @@ class Words(NamedTuple):
 def describe(facts: JobFacts, now: int, *, reminder: bool = False) -> Words:
     """Return what happened to the job."""
     outage = facts.subject.outage
-    found = _WRITERS[outage.problem](facts, outage.ended or now)
+    description = _WRITERS[outage.problem](facts, outage.ended or now)
     if reminder and not outage.ended and outage.problem in _STILL:
-        return found._replace(verb=_STILL[outage.problem], where=f" after {span(now - outage.since)}")
-    return found
+        return description._replace(verb=_STILL[outage.problem], where=f" after {span(now - outage.since)}")
+    return description
 
 
 def _failed(facts: JobFacts, _: int) -> Words:

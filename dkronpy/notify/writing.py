@@ -45,42 +45,44 @@ class Subjects:
 
 def summary(facts: Facts) -> str:
     """Return the subject of the message."""
-    found, more = Subjects(facts), facts.notification.more
+    subjects, more = Subjects(facts), facts.notification.more
     parts: list[str] = []
-    if found.by_node:
-        number = sum(map(len, found.by_node.values())) + more
-        parts.append(f"{listed([*found.by_node], 'is', 'are')} away: {_count(number)} affected")
+    if subjects.by_node:
+        number = sum(map(len, subjects.by_node.values())) + more
+        parts.append(f"{listed([*subjects.by_node], 'is', 'are')} away: {_count(number)} affected")
         more = 0
     else:
-        parts += [short(fault) for fault in found.faults[:1]]
-    if found.failing:
-        missed = all(job.subject.outage.problem is Problem.MISSED for job in found.failing)
+        parts += [short(fault) for fault in subjects.faults[:1]]
+    if subjects.failing:
+        missed = all(job.subject.outage.problem is Problem.MISSED for job in subjects.failing)
         verb = "still fail" if facts.notification.reminder else "did not run" if missed else "failed"
-        parts.append(f"{_count(len(found.failing) + more)} {verb}: {_names(found.failing, more)}")
+        parts.append(f"{_count(len(subjects.failing) + more)} {verb}: {_names(subjects.failing, more)}")
         more = 0
-    if found.well:
-        number = len(found.well) + more
-        parts.append(f"{_count(number)} {'works' if number == 1 else 'work'} again: {_names(found.well, more)}")
+    if subjects.well:
+        number = len(subjects.well) + more
+        parts.append(f"{_count(number)} {'works' if number == 1 else 'work'} again: {_names(subjects.well, more)}")
     return "; ".join(parts)
 
 
 def sections(facts: Facts) -> Iterator[Section]:
     """Return the lists, the reason that concerns most people first."""
-    found, more = Subjects(facts), facts.notification.more
-    for fault in found.faults:
+    subjects, more = Subjects(facts), facts.notification.more
+    for fault in subjects.faults:
         yield Section("Resolved" if fault.subject.outage.ended else "", text=fault.subject.outage.detail)
-    for node, jobs in found.by_node.items():
+    for node, jobs in subjects.by_node.items():
         yield _list(f"{node} is away", [_missed(facts, job) for job in jobs], f"Start {node} again.")
     for problem, title in _TITLES.items():
-        jobs = [job for job in found.failing if job.subject.outage.problem is problem]
+        jobs = [job for job in subjects.failing if job.subject.outage.problem is problem]
         if jobs:
             yield _list(title, [_line(facts, job) for job in jobs])
-    if found.well:
-        yield _list("Work again", [_recovered(facts, job) for job in found.well], RECOVERED)
+    if subjects.well:
+        yield _list("Work again", [_recovered(facts, job) for job in subjects.well], RECOVERED)
     if more:
         yield Section(text=f"{more} more {'job is' if more == 1 else 'jobs are'} affected.")
     # Jobs that failed in the same way need no details of their own.
-    different = {(describe(job, facts.now).reason, job.output): job for job in reversed(found.failing) if job.detailed}
+    different = {
+        (describe(job, facts.now).reason, job.output): job for job in reversed(subjects.failing) if job.detailed
+    }
     yield from (details(facts, job, headline(facts, job)) for job in reversed(different.values()))
     if facts.public_url:
         yield Section(links=(Link("Dashboard", job_url(facts, None)),))
@@ -102,10 +104,10 @@ def _line(facts: Facts, job: JobFacts) -> str:
 
 def _recovered(facts: Facts, job: JobFacts) -> str:
     outage, words = job.subject.outage, describe(job, facts.now)
-    found = f"{job.subject.name}, after {span(outage.ended - outage.since)}"
+    line = f"{job.subject.name}, after {span(outage.ended - outage.since)}"
     if facts.is_known(job):
-        return found
-    return f"{found} ({words.verb}{words.where}{words.because})"
+        return line
+    return f"{line} ({words.verb}{words.where}{words.because})"
 
 
 def short(fault: JobFacts) -> str:

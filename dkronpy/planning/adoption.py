@@ -35,8 +35,8 @@ def adopt_edits(board: Board, step: Step, now: int) -> None:
                 _adopt(board, step, name, edits)
                 break
             room = step.max_changes - step.changes - 1
-            found, position = decide(spans[0], now, board.pause, board.exclusions, min(room, 20))
-            for decision in found:
+            decisions, position = decide(spans[0], now, board.pause, board.exclusions, min(room, 20))
+            for decision in decisions:
                 start(board, step, decision, now)
                 if not step.room(3):  # a run on many nodes may fill the step
                     position = decision.last or decision.fire
@@ -47,7 +47,7 @@ def adopt_edits(board: Board, step: Step, now: int) -> None:
             else:
                 state = msgspec.structs.replace(state, decided=position)
             step.set_state(board.states, name, state)
-            if found and takes_long(spans[0], found[-1]):
+            if decisions and takes_long(spans[0], decisions[-1]):
                 return
         if not step.room(3):
             return

@@ -157,8 +157,8 @@ def _within(fire: int, ranges: Iterable[tuple[int, int]]) -> bool:
 
 def progress_of(wanted: Backfill, state: JobState) -> BackfillProgress:
     """Return a backfill's progress. The state may still have that of the previous one."""
-    found = state.backfill
-    return BackfillProgress(wanted.since) if found is None or found.since != wanted.since else found
+    progress = state.backfill
+    return BackfillProgress(wanted.since) if progress is None or progress.since != wanted.since else progress
 
 
 def start_backfills(board: Board, step: Step, now: int) -> None:

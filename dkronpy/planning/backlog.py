@@ -47,12 +47,12 @@ class Settled:
 
     def since(self, time: int) -> tuple[int, ...]:
         """Return the decided fires after a time, oldest first."""
-        found = {fire for fire in self.earlier if fire > time}
+        fires = {fire for fire in self.earlier if fire > time}
         fire = self._next(time)
         while fire is not None:
-            found.add(fire)
+            fires.add(fire)
             fire = self._next(fire)
-        return tuple(sorted(found))
+        return tuple(sorted(fires))
 
     def any_in(self, after: int, until: int) -> bool:
         """Return whether any fire in (after, until] is decided."""
@@ -161,12 +161,12 @@ def cut(ranges: Sequence[tuple[int, int]], held: Sequence[tuple[int, Job | None]
 
 def decide(span: Span, now: int, pause: Pause | None, exclusions: Exclusions, limit: int) -> tuple[list[Decision], int]:
     """Return up to `limit` decisions for the span, oldest first, and the time up to which they cover it."""
-    found: list[Decision] = []
+    decisions: list[Decision] = []
     position, single = span.after, 0
-    while len(found) < limit:
+    while len(decisions) < limit:
         fire = next_fire(span.job, span.schedule, position)
         if fire is None or fire > span.until:
-            return found, span.until
+            return decisions, span.until
         if span.settled is not None and span.settled.has(fire):
             position = fire
             continue
@@ -175,11 +175,11 @@ def decide(span: Span, now: int, pause: Pause | None, exclusions: Exclusions, li
             end = _end_of_reason(span, due, now, pause, exclusions)
             due = _share_record(span, due, end)
             single = end if due.count == 1 else 0
-        found.append(due)
+        decisions.append(due)
         position = due.last or fire
         if takes_long(span, due):
             break
-    return found, position
+    return decisions, position
 
 
 def takes_long(span: Span, decision: Decision) -> bool:

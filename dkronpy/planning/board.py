@@ -367,9 +367,9 @@ class Board(Definitions):
 
     def placeholder(self, job: str, group: int) -> Execution:
         """Return the placeholder of a queued run."""
-        found = self.runs[job, group].placeholder
-        assert found is not None, "only runs with a placeholder are in the queue"
-        return found
+        placeholder = self.runs[job, group].placeholder
+        assert placeholder is not None, "only runs with a placeholder are in the queue"
+        return placeholder
 
     def dequeue(self, placeholder: Execution) -> None:
         """Take a run from the queue because it starts. Its executions will replace the placeholder."""
@@ -436,7 +436,7 @@ class Board(Definitions):
 
     def spent(self) -> list[str]:
         """Return the ephemeral jobs that have succeeded and whose run has left the store."""
-        found = [name for name, job in self.jobs.items() if job.ephemeral and self.state(name).spent]
+        spent = [name for name, job in self.jobs.items() if job.ephemeral and self.state(name).spent]
         return [
-            name for name in found if not any(self.runs[name, group].succeeded for group in self.by_job.get(name, ()))
+            name for name in spent if not any(self.runs[name, group].succeeded for group in self.by_job.get(name, ()))
         ]

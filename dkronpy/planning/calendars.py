@@ -34,8 +34,8 @@ def prepared(calendar: Calendar, now: int) -> Calendar:
 
     Raises ScheduleError if any part of the calendar is invalid."""
     year = datetime.fromtimestamp(now // SECOND, UTC).year
-    found = holiday_days(calendar.holidays, range(year - 1, year + YEARS_AHEAD)) if calendar.holidays else ()
-    calendar = msgspec.structs.replace(calendar, holiday_days=found)
+    days = holiday_days(calendar.holidays, range(year - 1, year + YEARS_AHEAD)) if calendar.holidays else ()
+    calendar = msgspec.structs.replace(calendar, holiday_days=days)
     calendar_spans(calendar, "")
     if _size(calendar.icalendar) > MAX_TEXT:
         calendar = msgspec.structs.replace(calendar, icalendar=shortened(calendar.icalendar))
@@ -58,29 +58,29 @@ def coverage(calendar: Calendar, now: int) -> tuple[dict[str, Any], list[str]]:
     """Return the number of events in a calendar and those that begin next after `now` (ns), as JSON values. Also return
     warnings if the events exclude less than the user may expect."""
     where = calendar_zone(calendar, "")
-    found = calendar_events(calendar, "")
+    events = calendar_events(calendar, "")
     following: list[tuple[int, int, str]] = []
     running = False
-    for event in found.covering:
+    for event in events.covering:
         running = running or any(span.until(now) is not None for span in event.spans)
         if starts := [start for span in event.spans if (start := span.change(now)) is not None]:
             start = min(starts)
             following.append((start, max(span.until(start) or start for span in event.spans), event.summary))
     warnings: list[str] = []
-    if not found.covering:
+    if not events.covering:
         warnings.append("no event excludes anything: each one is cancelled, marked as free time, or has no duration")
     elif not following and not running:
         warnings.append("all events have ended, so they exclude nothing: load a newer file")
-    if found.free_days:
+    if events.free_days:
         warnings.append(
             f"all-day events marked as free time (TRANSP:TRANSPARENT) exclude nothing, because there are others: "
-            f"{found.free_days} of them. To exclude them, remove the mark or load them as a separate calendar"
+            f"{events.free_days} of them. To exclude them, remove the mark or load them as a separate calendar"
         )
     shown = [
         {"start": where.at(start).isoformat(), "end": where.at(end).isoformat(), "summary": summary}
         for start, end, summary in sorted(following)[:MAX_SHOWN]
     ]
-    return {"count": len(found.covering), "next": shown}, warnings
+    return {"count": len(events.covering), "next": shown}, warnings
 
 
 # ---- Lists the times that a calendar excludes, with the names of their holidays and events.
@@ -109,13 +109,13 @@ def excluded_times(calendar: Calendar, now: int, count: int) -> tuple[str, list[
     today = where.at(now).replace(hour=0, minute=0, second=0, microsecond=0)
     begin = round(today.timestamp()) * SECOND
     names = _Names(calendar, where, today.year)
-    found: list[ExcludedTime] = []
+    excluded: list[ExcludedTime] = []
     for start, end in _joined(calendar_spans(calendar, ""), begin, now + AHEAD):
-        if len(found) == count:
+        if len(excluded) == count:
             break
         if end > now:
-            found.append(ExcludedTime(where.at(start).isoformat(), where.at(end).isoformat(), names.of(start, end)))
-    return where.name, found
+            excluded.append(ExcludedTime(where.at(start).isoformat(), where.at(end).isoformat(), names.of(start, end)))
+    return where.name, excluded
 
 
 def _joined(spans: tuple[Spans, ...], after: int, before: int) -> Iterator[tuple[int, int]]:

@@ -59,29 +59,29 @@ def correct_job(
     """Return the changes to one job for a cursor that is set back to just before `now`. `held` has the adopted
     definitions and the time from which each applied, `runs` those in the store, and `records` those in the history that
     reach beyond `rewound(now)`."""
-    found, back = Correction(state), rewound(now)
+    correction, back = Correction(state), rewound(now)
     idle: list[tuple[int, int]] = []
     # A sweep may still owe fires that ran early and are due by now, so everything known is kept.
     ran = {*early_fires(state), *(fire for fire in state.settled if fire >= back)}
     for run in runs:
         changed = _correct_run(run, held, back, now)
         if changed is not run:
-            found.runs[run.group] = changed
+            correction.runs[run.group] = changed
         for execution in run.executions.values():
             _sort(execution, idle, ran, back, now)
     for record in records:
         _sort(record, idle, ran, back, now)
         if _is_wrong(record, back, now):
-            found.records[record.key] = _shorten(record, held, back)
+            correction.records[record.key] = _shorten(record, held, back)
     early = state.early
     if early is None or early.commit != cursor.commit:  # otherwise they are known, and some records already deleted
         owed = ((max(sweep.start, state.decided) + 1, sweep.to) for sweep in cursor.sweeps)
         ran.update(_decided(held, back - 1, cursor.after(name), [*idle, *owed]))
         known = ran or idle or any(since > now for since, _ in held)
         early = Early(cursor.commit, now, pack(sorted(ran)[:MAX_EARLY])) if known else None
-        found.early = sum(fire > now for fire in ran)
-    found.state = _correct_state(msgspec.structs.replace(state, early=early), now)
-    return found
+        correction.early = sum(fire > now for fire in ran)
+    correction.state = _correct_state(msgspec.structs.replace(state, early=early), now)
+    return correction
 
 
 def correction_time(cursor: Cursor, states: Iterable[JobState], written: Iterable[int], now: int) -> int | None:
@@ -147,13 +147,13 @@ def _decided(
 
 
 def _merged(ranges: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
-    found: list[tuple[int, int]] = []
+    merged: list[tuple[int, int]] = []
     for start, end in sorted(ranges):
-        if found and start <= found[-1][1]:
-            found[-1] = found[-1][0], max(end, found[-1][1])
+        if merged and start <= merged[-1][1]:
+            merged[-1] = merged[-1][0], max(end, merged[-1][1])
         elif start <= end:
-            found.append((start, end))
-    return found
+            merged.append((start, end))
+    return merged
 
 
 def _correct_run(run: Run, held: Sequence[tuple[int, Job | None]], back: int, now: int) -> Run | None:
@@ -225,12 +225,14 @@ def corrected_edits(edits: Sequence[Edit], now: int) -> Mapping[int, Edit]:
     """Return the edits that lie in the future, by their old `since`. They apply from `now` on, in the same order."""
     future = [edit for edit in edits if edit.since > now]
     before = max((edit.since for edit in edits if edit.since <= now), default=0)
-    found: dict[int, Edit] = {}
+    corrected: dict[int, Edit] = {}
     for number, edit in enumerate(future):
         since = max(before + 1, now - len(future) + 1 + number)
         before = since
-        found[edit.since] = msgspec.structs.replace(edit, since=since, job=edit.job and _since(edit.job, since, now))
-    return found
+        corrected[edit.since] = msgspec.structs.replace(
+            edit, since=since, job=edit.job and _since(edit.job, since, now)
+        )
+    return corrected
 
 
 def with_revision(state: JobState, old: int, new: int) -> JobState:

@@ -87,13 +87,13 @@ class Definitions:
         """Return the time spans in which the job owes past fires, by definition, oldest first. `edits` are those to
         adopt next."""
         adopted = self.backlogs[name].adopted
-        found = self._in_grace(name, edits)
+        spans = self._in_grace(name, edits)
         if adopted is None and len(edits) == 1 and self.cursor.after(name) <= edits[0].since:
-            return found  # a new job, which most edits are about
+            return spans  # a new job, which most edits are about
         state = self.state(name)
         parts = cut(owed_ranges(name, self.cursor, state, edits), definitions(adopted, edits))
         if not parts:
-            return found
+            return spans
         settled, early = self.settled(name, edits), early_fires(state)
         for job, after, until in _cut_at(early[-1], parts) if early else parts:
             schedule = self.schedule(job)
@@ -102,13 +102,13 @@ class Definitions:
                 known = settled if job is not adopted else Settled(early=early) if early and after < early[-1] else None
                 if known is not None and not known.any_in(after, until):
                     known = None  # so that these fires can share records
-                found.append(Span(job, schedule, after, until, known))
-        return sorted(found, key=lambda span: span.until)
+                spans.append(Span(job, schedule, after, until, known))
+        return sorted(spans, key=lambda span: span.until)
 
     def _in_grace(self, name: str, edits: Sequence[Edit]) -> list[Span]:
         """Return what a new job owes from before it was written. A schedule that may start late (`@after`) also owes a
         fire within that grace, whatever an earlier job of the same name ran."""
-        found: list[Span] = []
+        spans: list[Span] = []
         before, begun, deleted = self.backlogs[name].adopted, self.state(name).adopting, 0
         for edit in edits:
             job, since = edit.job, edit.since
@@ -117,11 +117,11 @@ class Definitions:
                 after = max(0, since - schedule.grace - 1)
                 fire = next_fire(job, schedule, after)
                 if fire is not None and fire <= since and (begun is None or begun.decided < since):
-                    found.append(
+                    spans.append(
                         Span(job, schedule, after, since, self.settled(name, edits) if fire > deleted else None)
                     )
             before, deleted = job, since if job is None else deleted
-        return found
+        return spans
 
     def settled(self, name: str, edits: Sequence[Edit]) -> Settled | None:
         """Return which fires after the first of these edits are decided already, or None if there are none. The adopted

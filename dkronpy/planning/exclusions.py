@@ -183,10 +183,10 @@ def calendar_spans(calendar: Calendar, timezone: str) -> tuple[Spans, ...]:
     """Return the times that a calendar excludes. `timezone` is the job's. Raises ScheduleError, which names the
     field."""
     where = calendar_zone(calendar, timezone)
-    found: list[Spans] = [parse_days((*calendar.days, *calendar.holiday_days), where)]
+    spans: list[Spans] = [parse_days((*calendar.days, *calendar.holiday_days), where)]
     if calendar.icalendar:
-        found += calendar_events(calendar, timezone).spans()
-    return (*found, *blackout_spans(calendar.blackouts, where.name))
+        spans += calendar_events(calendar, timezone).spans()
+    return (*spans, *blackout_spans(calendar.blackouts, where.name))
 
 
 def calendar_events(calendar: Calendar, timezone: str) -> Events:
@@ -205,7 +205,7 @@ def calendar_zone(calendar: Calendar, timezone: str) -> Zone:
 def blackout_spans(blackouts: tuple[Blackout, ...], timezone: str) -> tuple[Spans, ...]:
     """Return the times of blackouts. Raises ScheduleError, which names the field."""
     single = [(each.start, each.end) for each in blackouts if each.start is not None and each.end is not None]
-    found: list[Spans] = [fixed_spans(single)] if single else []
+    spans: list[Spans] = [fixed_spans(single)] if single else []
     for index, blackout in enumerate(blackouts):
         if not blackout.schedule:
             continue
@@ -213,8 +213,8 @@ def blackout_spans(blackouts: tuple[Blackout, ...], timezone: str) -> tuple[Span
             schedule = parse(blackout.schedule, blackout.timezone or timezone)
         except ScheduleError as error:
             raise ScheduleError(str(error), f"blackouts.{index}.{error.field}") from error
-        found.append(RecurringSpans(schedule, blackout.duration))
-    return tuple(found)
+        spans.append(RecurringSpans(schedule, blackout.duration))
+    return tuple(spans)
 
 
 @functools.lru_cache(maxsize=1024)

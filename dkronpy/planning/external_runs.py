@@ -177,8 +177,8 @@ def _undecided(board: Board, job: Job, started: int) -> list[int]:
     """Return the job's next fire that the leader has not decided, if a run that started then (ns) may belong to it."""
     schedule = board.schedule(job)
     fire = board.cursor.after(job.name)
-    while schedule is not None and (found := next_fire(job, schedule, max(fire, job.since))) is not None:
-        fire = found
+    while schedule is not None and (due := next_fire(job, schedule, max(fire, job.since))) is not None:
+        fire = due
         if fire > started + MAX_EARLY:
             break
         if not is_reported(board, job.name, fire):

@@ -122,8 +122,8 @@ def lateness(job: Job, schedule: Schedule, fire: int, now: int, newer: Callable[
     if job.catchup.policy is CatchupPolicy.NONE:
         return Reason.NOT_WANTED
     if job.catchup.policy is CatchupPolicy.LATEST:
-        found = newer()
-        if found is not None and found <= now:
+        latest = newer()
+        if latest is not None and latest <= now:
             return Reason.SUPERSEDED
     return None
 

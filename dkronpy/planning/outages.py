@@ -138,8 +138,8 @@ def overlapped(board: Board, state: JobState, result: Execution) -> JobState:
 def _running(board: Board, job: str) -> str:
     """Say where the job's oldest run is, and for how long; "" if none is running."""
     group = min(board.in_flight.get(job, ()), default=0)
-    found = board.runs[job, group].executions.values() if group else ()
-    for execution in found:
+    executions = board.runs[job, group].executions.values() if group else ()
+    for execution in executions:
         if execution.state is State.RUNNING and execution.started:
             return f"a run has been going on for {whole_seconds(board.now - execution.started)} on {execution.node}"
     return ""

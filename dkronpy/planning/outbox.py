@@ -43,7 +43,7 @@ class Outbox:
         """By id, oldest first."""
         self.alarms = dict(alarms)
         # Leaders older than notifications drop that field of the cursor.
-        self.notified = notified or max((found.made for found in notifications.values()), default=0)
+        self.notified = notified or max((notification.made for notification in notifications.values()), default=0)
         """Messages due up to this time (ns) have become notifications, although some may not be written yet."""
         self.after = after
         self.jobs: dict[str, None] = {}

@@ -38,15 +38,15 @@ def find_overdue(board: Board, step: Step, now: int) -> None:
             if job is None or (paused and execution.state is not State.RUNNING):
                 continue
             state = board.state(job.name)
-            found = _overdue(board, job, state, execution, now)
-            if found is None:
+            overdue = _overdue(board, job, state, execution, now)
+            if overdue is None:
                 continue
             node = "" if execution.reported or execution.node in board.spools else execution.node
-            if covers(state.outage, found[0], node):
+            if covers(state.outage, overdue[0], node):
                 continue
             if not step.room(1):
                 return
-            problem, detail = found
+            problem, detail = overdue
             if execution.reason == Reason.NO_TARGET:
                 node = away_node(board, state, job)
             state = failing(board, state, job.name, problem, run.group, since=execution.fire, node=node, detail=detail)

@@ -238,13 +238,13 @@ def _killed(result: Execution, by: str) -> Execution:
 def lost(execution: Execution, now: int, error: str, *, check: bool = False) -> Execution:
     """Return the execution as lost, or as missed if its order was never sent. `check` says whether its job is a
     check."""
-    found = CheckStatus.UNKNOWN if check else CheckStatus.NONE
+    status = CheckStatus.UNKNOWN if check else CheckStatus.NONE
     if execution.unsent:
         error = f"{execution.node} was away"
         return msgspec.structs.replace(
-            execution, state=State.MISSED, reason=Reason.NO_TARGET, finished=now, error=error, check=found
+            execution, state=State.MISSED, reason=Reason.NO_TARGET, finished=now, error=error, check=status
         )
-    return msgspec.structs.replace(execution, state=State.LOST, finished=now, error=error[:MAX_ERROR], check=found)
+    return msgspec.structs.replace(execution, state=State.LOST, finished=now, error=error[:MAX_ERROR], check=status)
 
 
 def retry(

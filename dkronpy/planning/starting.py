@@ -199,7 +199,7 @@ def order(board: Board, step: Step, job: Job, execution: Execution) -> None:
     """Add the order for an execution to the step. The leader sends it after the commit."""
     env = automatic(job, execution, board.states.get(job.name), board.epoch)
     env.update(board.env)
-    found = Order(
+    order = Order(
         execution.job,
         execution.group,
         execution.attempt,
@@ -210,4 +210,4 @@ def order(board: Board, step: Step, job: Job, execution: Execution) -> None:
         execution.env,
         job.processors != {},
     )
-    step.orders.append(Dispatch(found, execution.spool))
+    step.orders.append(Dispatch(order, execution.spool))

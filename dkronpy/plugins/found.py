@@ -44,12 +44,12 @@ def load(entry: EntryPoint, base: type[Any]) -> type[Any]:
 def load_class(name: str, value: str, base: type[Any]) -> type[Any]:
     """Return the class MODULE:CLASS, a subclass of `base`. Raises BrokenError."""
     try:
-        found = resolve_name(value)
+        loaded = resolve_name(value)
     except (Exception, SystemExit) as error:  # whatever a package's module raises
         raise BrokenError(f"{name} ({value}) can't be imported: {error!r}") from error
-    if not (isinstance(found, type) and issubclass(found, base)):
+    if not (isinstance(loaded, type) and issubclass(loaded, base)):
         raise BrokenError(f"{name} ({value}) is not a subclass of {base.__module__}.{base.__name__}")
-    return found
+    return loaded
 
 
 def package(entry: EntryPoint) -> str:

@@ -154,15 +154,15 @@ class Deliverer:
 
     def _read(self) -> bool:
         """Read the spool. Returns whether it has any runs."""
-        found: dict[str, SpooledRun] = {}
+        runs: dict[str, SpooledRun] = {}
         for path in sorted((self._spool / "runs").glob("*")):
             run = _read_run(path)
             if run is not None and self._connect(run):
                 if (known := self._runs.get(path.name)) is not None:
                     run.announced, run.offset, run.failures = known.announced, known.offset, known.failures
-                found[path.name] = run
-        self._runs = found
-        return bool(found)
+                runs[path.name] = run
+        self._runs = runs
+        return bool(runs)
 
     def _connect(self, run: SpooledRun) -> bool:
         """Make a client for the run's server. The newest token and certificates count, because earlier ones may have
@@ -303,7 +303,7 @@ def _put_job(client: Client, job: dict[str, Any], options: str, *, etag: str = "
             raise
         if not options:  # the server is older than external jobs, and will be upgraded
             raise ClientError(f"job {job['name']} can't be created: {error}") from error
-        problems = "; ".join(f"{found.field}: {found.message}" for found in error.errors)
+        problems = "; ".join(f"{field.field}: {field.message}" for field in error.errors)
         log.error("%s does not get the options %s: %s", job["name"], options, problems or error)
         return False
     return True

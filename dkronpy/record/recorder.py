@@ -251,8 +251,8 @@ def _wait(process: int, outputs: list[CommandOutput], recording: Recording) -> t
             recording.deliver()
             patience = _LATER
         elif event.si_signo == signal.SIGCHLD:
-            found, status, used = os.wait4(process, os.WNOHANG)
-            if found:
+            ended, status, used = os.wait4(process, os.WNOHANG)
+            if ended:
                 return status, used
         elif event.si_signo == signal.SIGWINCH:
             for output in outputs:

@@ -165,8 +165,8 @@ def _files(options: dict[str, str]) -> dict[str, str]:
 
     certificate = named("cert-file")
     key = options.get("key-file", "") if "cert-file" in options else named("key-file")
-    found = {"ca-file": named("ca-file"), "cert-file": certificate, "key-file": key if certificate else ""}
-    return {name: os.path.abspath(path) if path else "" for name, path in found.items()}
+    files = {"ca-file": named("ca-file"), "cert-file": certificate, "key-file": key if certificate else ""}
+    return {name: os.path.abspath(path) if path else "" for name, path in files.items()}
 
 
 def _is_private(spool: str) -> bool:

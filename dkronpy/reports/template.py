@@ -105,8 +105,8 @@ class _Value:
     def get(self, value: Fields) -> str:
         if not self.field:
             return self.text
-        found = value(self.field)
-        return found.format(self.text) if self.text and isinstance(found, GoTime) else str(found)
+        result = value(self.field)
+        return result.format(self.text) if self.text and isinstance(result, GoTime) else str(result)
 
 
 @dataclass(frozen=True, slots=True)
@@ -219,15 +219,15 @@ def _choice(condition: str, pieces: Iterator[tuple[str, str]]) -> _Choice:
 
 
 def _operands(text: str) -> tuple[_Value, ...]:
-    found: list[_Value] = []
+    operands: list[_Value] = []
     position = 0
     while text[position:].strip(_BLANKS):
         match = _OPERAND.match(text, position)
         if match is None or (match[1] and match[1] not in FIELDS) or (match[2] and match[1] not in _TIMES):
             raise _unsupported(text)
-        found.append(_Value(match[1] or "", _constant(match[2] or match[3])))
+        operands.append(_Value(match[1] or "", _constant(match[2] or match[3])))
         position = match.end()
-    return tuple(found)
+    return tuple(operands)
 
 
 def _constant(text: str | None) -> str:

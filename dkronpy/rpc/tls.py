@@ -229,10 +229,10 @@ class Tls(Renewed[Credentials]):
         return super().faults() + [problem for problem, at in self._unreached.values() if now - at < RECENT]
 
     def warnings(self) -> list[str]:
-        found = super().warnings()
+        warnings = super().warnings()
         if self.optional:
-            found.append("nodes without a certificate are allowed: remove rpc-tls-optional when every node has one")
-        return found
+            warnings.append("nodes without a certificate are allowed: remove rpc-tls-optional when every node has one")
+        return warnings
 
 
 def load(certificate: Path, key: Path, authority: Path, *, optional: bool = False) -> Tls:

@@ -78,13 +78,13 @@ class Directories:
         """Delete a job's directories, except for the newest and the `needed` names. This may take long, so it must not
         run in the event loop."""
         try:
-            found = sorted(filter(_RUN.fullmatch, os.listdir(self.of_job(job))), key=_age)
+            runs = sorted(filter(_RUN.fullmatch, os.listdir(self.of_job(job))), key=_age)
         except FileNotFoundError:
             return
         except OSError as error:
             log.warning("can't delete old executions' directories: %s", error, extra={"job": job})
             return
-        for name in found[:-KEPT]:
+        for name in runs[:-KEPT]:
             if name not in needed:
                 _delete(self.of_job(job) / name)
 
@@ -98,14 +98,14 @@ def read_return_data(directory: Path) -> tuple[str, str]:
             text = _read(directory / name)
             if text is None:
                 continue
-            found = msgspec.json.encode(msgspec.json.decode(text) if name.endswith(".json") else _yaml(decoded(text)))
+            encoded = msgspec.json.encode(msgspec.json.decode(text) if name.endswith(".json") else _yaml(decoded(text)))
         except OSError as error:
             return "", f"{name} can't be read: {error.strerror}"
         except Exception as error:  # noqa: BLE001 -- whatever is wrong with a job's file, the runner continues
             return "", f"{name} is not kept: {' '.join(str(error).split())}"
-        if len(found) > MAX_RETURN_DATA:
+        if len(encoded) > MAX_RETURN_DATA:
             return "", f"{name} is not kept: as JSON it is larger than {MAX_RETURN_DATA} bytes"
-        return found.decode(), ""
+        return encoded.decode(), ""
     return "", ""
 
 

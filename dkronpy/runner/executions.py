@@ -248,13 +248,13 @@ class Executions:
 
     def _leave_directory(self, execution: LocalExecution) -> tuple[str, str]:
         """Return the job's return data and any problem with it. Remove the execution's directory if it is empty."""
-        found = read_return_data(self._directories.of_execution(execution.key))
+        returned = read_return_data(self._directories.of_execution(execution.key))
         if self._directories.leave(execution.key):
             job = execution.key[0]
             keys = [*self._elsewhere.values(), *(other.key for other in self._executions.values())]
             needed = {self._directories.of_execution(key).name for key in keys if key[0] == job}
             self._loop.run_in_executor(None, self._directories.prune, job, needed)
-        return found
+        return returned
 
     def _accept(self, name: str, order: Order) -> LocalExecution:
         secrets, locked, hosted = (*order.secrets.values(),), b"", False

@@ -97,10 +97,10 @@ def _problem(config: HttpConfig, status: int, body: bytearray) -> str:
         wanted = ", ".join(map(str, config.codes)) or "2xx"
         return f"the server answered {status}, expected {wanted}"
     if config.pattern is not None:
-        found = _search(config.pattern, body.decode(errors="replace"))
-        if found is None:
+        matches = _search(config.pattern, body.decode(errors="replace"))
+        if matches is None:
             return f"expectBody took longer than {_MATCH_TIMEOUT} s to match: use a simpler pattern"
-        if not found:
+        if not matches:
             return f"the body does not match {config.pattern.pattern!r}"
     return ""
 
@@ -114,9 +114,9 @@ def _search(pattern: re.Pattern[str], text: str) -> bool | None:
     before = signal.signal(signal.SIGALRM, give_up)  # `re` checks for signals while it searches
     try:
         signal.setitimer(signal.ITIMER_REAL, _MATCH_TIMEOUT)
-        found = pattern.search(text) is not None
+        matches = pattern.search(text) is not None
         signal.setitimer(signal.ITIMER_REAL, 0)
-        return found
+        return matches
     except TimeoutError:
         return None
     finally:

@@ -203,8 +203,8 @@ def find(pid: int) -> Process | None:
 
 def processes() -> list[Process]:
     """Return all processes."""
-    found = (find(int(name)) for name in os.listdir("/proc") if name.isdigit())
-    return [process for process in found if process is not None]
+    candidates = (find(int(name)) for name in os.listdir("/proc") if name.isdigit())
+    return [process for process in candidates if process is not None]
 
 
 def family(everyone: Sequence[Process], main: MainProcess, mark: str = "") -> list[Process]:
@@ -257,10 +257,10 @@ def kill_family(main: MainProcess, mark: str) -> list[int]:
     """Kill every process of an execution, including those that start meanwhile. Returns their pids."""
     killed: list[int] = []
     for _ in range(3):
-        found = signal_family(main, mark, signal.SIGKILL)
-        if not found:
+        signalled = signal_family(main, mark, signal.SIGKILL)
+        if not signalled:
             break
-        killed += found
+        killed += signalled
     return killed
 
 

@@ -72,7 +72,7 @@ def job_name(order: Order) -> str:
 
 def of_directory(config: ShellConfig, order: Order, directory: Path, data_dir: Path) -> dict[str, str]:
     """Return the variables of an execution with its own directory."""
-    found = {
+    variables = {
         "CI": "true",
         "RUN_DIR": str(directory),
         "JOB_DIR": str(directory.parent),
@@ -80,7 +80,7 @@ def of_directory(config: ShellConfig, order: Order, directory: Path, data_dir: P
     }
     if config.jenkins_env:
         execution = execution_id(order.group, order.attempt, order.node)
-        found |= {
+        variables |= {
             "BUILD_NUMBER": execution,
             "BUILD_ID": execution,
             "BUILD_URL": f"{directory.as_uri()}/",
@@ -90,7 +90,7 @@ def of_directory(config: ShellConfig, order: Order, directory: Path, data_dir: P
             "EXECUTOR_NUMBER": "0",
             "WORKSPACE": str(directory),
         }
-    return found
+    return variables
 
 
 # ---- The `shell` executor: runs a command as a process.

@@ -145,9 +145,9 @@ class SpoolOutput:
     @classmethod
     def resume(cls, directory: Path | str, cap: int = CAP) -> SpoolOutput:
         """Continue where another runner stopped, with as many files."""
-        found = segments(directory)
-        output = cls(directory, cap, max(len(found), FILES))
-        output._segments = found
+        existing = segments(directory)
+        output = cls(directory, cap, max(len(existing), FILES))
+        output._segments = existing
         if output._segments:
             output._take_over(output._segments[0], output._segments[-1])
         return output

@@ -37,7 +37,7 @@ def unacknowledged(records: Iterable[Record], memory: Memory) -> dict[str, Repla
 
     An execution can appear twice, if a runner was killed while it merged two journals.
     """
-    found: dict[str, ReplayedExecution] = {}
+    executions: dict[str, ReplayedExecution] = {}
     acknowledged: set[str] = set()
     boot = ""
     for record in records:
@@ -45,15 +45,15 @@ def unacknowledged(records: Iterable[Record], memory: Memory) -> dict[str, Repla
             case Opened():
                 boot = record.boot
             case Accepted():
-                found.setdefault(record.id, ReplayedExecution(record, boot))
+                executions.setdefault(record.id, ReplayedExecution(record, boot))
             case Acked():
                 memory.add(record.ids, record.at)
                 acknowledged.update(record.ids)
             case Remembered():
                 memory.restore(record)
             case _:
-                found[record.id].later.append(record)
-    return {name: execution for name, execution in found.items() if name not in acknowledged}
+                executions[record.id].later.append(record)
+    return {name: execution for name, execution in executions.items() if name not in acknowledged}
 
 
 # ---- How a new runner takes over from earlier ones.

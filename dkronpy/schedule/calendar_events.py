@@ -92,7 +92,7 @@ def _latest(entries: list[_Entry]) -> list[_Entry]:
 def _covering(entries: Iterable[_Entry], changes: Mapping[str, list[_Entry]]) -> tuple[CalendarEvent, ...]:
     """Return the events that cover any time. ``changes`` has the entries that replace some occurrences, by their
     event."""
-    found: list[CalendarEvent] = []
+    events: list[CalendarEvent] = []
     recurring = 0
     for entry in entries:
         try:
@@ -104,8 +104,8 @@ def _covering(entries: Iterable[_Entry], changes: Mapping[str, list[_Entry]]) ->
         if recurring > MAX_RECURRING:
             raise ScheduleError(f"more than {MAX_RECURRING} recurring events: remove some", "icalendar")
         if spans:
-            found.append(CalendarEvent(entry.summary, spans))
-    return tuple(found)
+            events.append(CalendarEvent(entry.summary, spans))
+    return tuple(events)
 
 
 class _Entry:

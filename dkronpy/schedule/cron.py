@@ -213,9 +213,9 @@ class Days(msgspec.Struct, frozen=True, gc=False):
         start = date.fromordinal(day + EPOCH_ORDINAL)
         month = _month(start)
         if self.months[month]:
-            found = self.shapes[_SHAPES[month]] >> start.day
-            if found:
-                return day + lowest(found)
+            days = self.shapes[_SHAPES[month]] >> start.day
+            if days:
+                return day + lowest(days)
         month = self.months.find(1, month + 1)
         if month < 0:
             return _FIRST_DAYS[-1]
@@ -229,8 +229,8 @@ class Days(msgspec.Struct, frozen=True, gc=False):
         while first < end:
             after = _FIRST_DAYS[month + 1]
             if self.months[month]:
-                found = self.shapes[_SHAPES[month]] >> (first - _FIRST_DAYS[month] + 1)
-                total += (found & ((1 << min(after, end) - first) - 1)).bit_count()
+                days = self.shapes[_SHAPES[month]] >> (first - _FIRST_DAYS[month] + 1)
+                total += (days & ((1 << min(after, end) - first) - 1)).bit_count()
             first, month = after, month + 1
         return total
 
@@ -300,13 +300,13 @@ class Cron(ClockSchedule, frozen=True, gc=False):
 
     def next_local(self, local: int) -> int:
         day, time = divmod(local, DAY)
-        found = self.days.next(day)
-        if found == day:
+        matching = self.days.next(day)
+        if matching == day:
             fits = self.times.next(time)
             if fits >= 0:
                 return day * DAY + fits
-            found = self.days.next(day + 1)
-        return found * DAY + self.times.next(0)
+            matching = self.days.next(day + 1)
+        return matching * DAY + self.times.next(0)
 
     def count_local(self, first: int, end: int) -> int:
         if first >= end:

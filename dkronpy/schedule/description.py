@@ -82,20 +82,20 @@ def _options() -> Options:
 
 
 def _rules(text: str) -> str:
-    found: list[str] = []
+    rules: list[str] = []
     lines = re.sub(r"\r?\n[ \t]", "", text).upper().split()
     for line in lines:
         if line.startswith("RRULE:"):
             parts = dict(part.split("=", 1) for part in line[6:].rstrip(";").split(";"))
             unit, interval = _UNITS[parts["FREQ"]], int(parts.get("INTERVAL", "1"))
             every = f"every {unit}" if interval == 1 else f"every {interval} {unit}s"
-            found.append(
+            rules.append(
                 ", ".join(
                     [every, *(words.format(_listed(parts[key])) for key, words in _PARTS.items() if key in parts)]
                 )
             )
-    words = ", and ".join(found) or "on the given dates"
-    if found and any(line.startswith("RDATE") for line in lines):
+    words = ", and ".join(rules) or "on the given dates"
+    if rules and any(line.startswith("RDATE") for line in lines):
         words += ", and on the added dates"
     if any(line.startswith("EXDATE") for line in lines):
         words += ", except on the removed dates"

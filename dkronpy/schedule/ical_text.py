@@ -65,8 +65,8 @@ class Property(msgspec.Struct, frozen=True, gc=False):
 
     def parameter(self, name: str) -> str:
         """Return a parameter's value without quotes; empty if it is missing."""
-        for found, value in _PARAMETER.findall(self.parameters) if self.parameters else ():
-            if found.upper() == name:
+        for key, value in _PARAMETER.findall(self.parameters) if self.parameters else ():
+            if key.upper() == name:
                 return value.strip().strip('"')
         return ""
 
@@ -86,7 +86,7 @@ class Component(msgspec.Struct):
 
     def value(self, name: str) -> str:
         """Return the value of the first property with this name; empty if it is missing."""
-        return found[0].value if (found := self.properties.get(name)) else ""
+        return properties[0].value if (properties := self.properties.get(name)) else ""
 
 
 def unescaped(value: str) -> str:

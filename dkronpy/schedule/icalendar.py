@@ -207,10 +207,10 @@ def _last(rule: Recurrence, count: int) -> int:
         first = rule.next(time)
         return last if first is None else first + (count - 1) * step
     for _ in range(count):
-        found = rule.next(time)
-        if found is None:
+        following = rule.next(time)
+        if following is None:
             break
-        last, time = found, found + 1
+        last, time = following, following + 1
     return last
 
 
@@ -258,7 +258,7 @@ def _day_parts(given: Mapping[str, str], frequency: Frequency, start: int, week_
 
 
 def _weekdays(given: Mapping[str, str], frequency: Frequency) -> tuple[tuple[int, int], ...]:
-    found: set[tuple[int, int]] = set()
+    days: set[tuple[int, int]] = set()
     for text in given["BYDAY"].split(",") if "BYDAY" in given else ():
         match = _WEEKDAY.fullmatch(text)
         if match is None:
@@ -268,21 +268,21 @@ def _weekdays(given: Mapping[str, str], frequency: Frequency) -> tuple[tuple[int
             raise ScheduleError(f"RRULE: BYDAY {text} needs FREQ=MONTHLY or YEARLY without BYWEEKNO: write {match[2]}")
         if match[1] and not 1 <= abs(nth) <= 53:
             raise ScheduleError(f"RRULE: BYDAY {text}: the number must be from 1 to 53, or -1 to -53 from the end")
-        found.add((_WEEKDAYS.index(match[2]), nth))
-    return tuple(sorted(found))
+        days.add((_WEEKDAYS.index(match[2]), nth))
+    return tuple(sorted(days))
 
 
 def _numbers(given: Mapping[str, str], name: str) -> tuple[int, ...]:
     """Return the values of a part, distinct and ascending; empty if it is missing."""
     low, high = _RANGES[name]
-    found: set[int] = set()
+    numbers: set[int] = set()
     for text in given[name].split(",") if name in given else ():
         number = int(text) if re.fullmatch(r"[+-]?\d{1,3}", text, re.ASCII) else None
         if number is None or not low <= number <= high or (low < 0 and number == 0):
             allowed = f"1 to {high}, or -1 to {low} from the end" if low < 0 else f"{low} to {high}"
             raise ScheduleError(f"RRULE: {name} {text[:20]!r} is not allowed: write {allowed}")
-        found.add(number)
-    return tuple(sorted(found))
+        numbers.add(number)
+    return tuple(sorted(numbers))
 
 
 def _mask(given: Mapping[str, str], name: str, default: int | None) -> int:

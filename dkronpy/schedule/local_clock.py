@@ -95,8 +95,8 @@ class ClockSchedule(Atom, frozen=True, gc=False):
         second = max(after // SECOND + 1, FIRST_SECOND)
         if second >= LAST_SECOND:
             return None
-        found = self._next_real(second) if self.real_time else self._next_fixed(second)
-        return found * SECOND if found < LAST_SECOND else None
+        fire = self._next_real(second) if self.real_time else self._next_fixed(second)
+        return fire * SECOND if fire < LAST_SECOND else None
 
     def count(self, after: int, until: int) -> int:
         second = max(after // SECOND + 1, FIRST_SECOND)
@@ -128,13 +128,13 @@ class ClockSchedule(Atom, frozen=True, gc=False):
         while True:
             span = self.zone.span(second)
             local = self.next_local(second + span.offset)
-            found = local - span.offset
-            if found < span.end:
-                return found
-            if found >= limit:
+            fire = local - span.offset
+            if fire < span.end:
+                return fire
+            if fire >= limit:
                 return LAST_SECOND
             # Skipping ahead is safe if no repeated hour can show these local times again.
-            second = max(span.end, found - _MARGIN) if span.end - second > _MARGIN else span.end
+            second = max(span.end, fire - _MARGIN) if span.end - second > _MARGIN else span.end
 
     def _next_fixed(self, second: int) -> int:
         span = self.zone.span(second)

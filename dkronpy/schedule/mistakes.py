@@ -31,15 +31,15 @@ _ZONES: Final = {
 
 def schedule_mistakes(job: Job) -> list[tuple[str, str]]:
     """Return likely mistakes in a job's valid schedules and time zones, as (field, message with the fix)."""
-    found: list[tuple[str, str]] = []
+    mistakes: list[tuple[str, str]] = []
     entries = [("", job.schedule, job.timezone)]
     entries += [(f"schedules.{index}.", entry.schedule, entry.timezone) for index, entry in enumerate(job.schedules)]
     for path, text, timezone in entries:
         if timezone in _ZONES:
-            found.append((f"{path}timezone", _ZONES[timezone]))
+            mistakes.append((f"{path}timezone", _ZONES[timezone]))
         if job.hash is not Hash.DSARI:
-            found += [(f"{path}schedule", message) for message in _messages(text)]
-    return found
+            mistakes += [(f"{path}schedule", message) for message in _messages(text)]
+    return mistakes
 
 
 @functools.lru_cache(4096)

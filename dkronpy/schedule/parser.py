@@ -119,8 +119,8 @@ def _schedule(text: str, where: Zone, job: str, hash: Hash) -> Schedule:
     if strange := re.search(r"[^\t\r\n -~]" if rule else r"[^\t -~]", text):
         raise ScheduleError(f"the schedule contains the character {strange[0]!r}: use only printable ASCII on one line")
     if rule:
-        found = parse_icalendar(text, where, job, hash)
-        return _later(found, job) if hash is Hash.DSARI else found
+        schedule = parse_icalendar(text, where, job, hash)
+        return _later(schedule, job) if hash is Hash.DSARI else schedule
     words = text.split()
     if not words:
         raise ScheduleError(f"the schedule is empty: write cron fields such as '*/5 * * * *', or {', '.join(_NAMES)}")
@@ -265,6 +265,6 @@ def _grace(text: str) -> int:
     instead = "PT2H or P1DT12H"
     with contextlib.suppress(ValueError):
         seconds = parse_with_unit(text) // SECOND
-        unit, size = next(found for found in (("H", 3600), ("M", 60), ("S", 1)) if seconds % found[1] == 0)
+        unit, size = next(pair for pair in (("H", 3600), ("M", 60), ("S", 1)) if seconds % pair[1] == 0)
         instead = f"PT{seconds // size}{unit}"
     raise ScheduleError(f"@after … <{text}: the limit for late starts is an ISO 8601 duration: write {instead}")

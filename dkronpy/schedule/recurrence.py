@@ -72,8 +72,8 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
             if time > self.until or time >= LAST_SECOND + DAY:
                 return None
             aligned = self._align(time)
-            if self.positions and (found := self._chosen(aligned)) is not None:
-                return found if found <= self.until else None
+            if self.positions and (position := self._chosen(aligned)) is not None:
+                return position if position <= self.until else None
             match = self._match(self._end(aligned) if self.positions else aligned)
             if match is None:
                 return None
@@ -116,13 +116,13 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
     def _match(self, time: int) -> int | None:
         """Return the first second at or after ``time`` that matches the pattern."""
         day, rest = divmod(time, DAY)
-        found = self._next_day(day)
-        if found == day:
+        matching = self._next_day(day)
+        if matching == day:
             fits = self.times.next(rest)
             if fits >= 0:
                 return day * DAY + fits
-            found = self._next_day(day + 1)
-        return None if found is None else found * DAY + self.times.next(0)
+            matching = self._next_day(day + 1)
+        return None if matching is None else matching * DAY + self.times.next(0)
 
     def _next_day(self, day: int) -> int | None:
         return day if self.days is None else self.days.next(day)
@@ -147,7 +147,7 @@ class Recurrence(msgspec.Struct, frozen=True, gc=False):
             index, nth = divmod(position - 1 if position > 0 else position, size)
             if -len(days) <= index < len(days):
                 chosen.append(days[index] * DAY + times.nth(nth))
-        return min((found for found in chosen if found >= time), default=None)
+        return min((candidate for candidate in chosen if candidate >= time), default=None)
 
     def _times_of(self, begin: int) -> Times | None:
         """Return the pattern's times of day in the period that begins at ``begin``."""
@@ -182,16 +182,16 @@ class Rule(ClockSchedule, frozen=True, gc=False):
 
     def next_local(self, local: int) -> int:
         while True:
-            found = min((time for rule in self.rules if (time := rule.next(local)) is not None), default=_NEVER)
+            earliest = min((time for rule in self.rules if (time := rule.next(local)) is not None), default=_NEVER)
             index = bisect_left(self.dates, local)
             if index < len(self.dates):
-                found = min(found, self.dates[index])
-            if found // DAY in self.removed_days:
-                local = (found // DAY + 1) * DAY
-            elif found in self.removed:
-                local = found + 1
+                earliest = min(earliest, self.dates[index])
+            if earliest // DAY in self.removed_days:
+                local = (earliest // DAY + 1) * DAY
+            elif earliest in self.removed:
+                local = earliest + 1
             else:
-                return found
+                return earliest
 
     def count_local(self, first: int, end: int) -> int:
         total = 0
@@ -207,5 +207,5 @@ class ShiftedRule(Rule, frozen=True, gc=False):
     shift: int = 0
 
     def next_local(self, local: int) -> int:
-        found = Rule.next_local(self, max(local - self.shift, self.since))
-        return found if found >= LAST_SECOND else found + self.shift
+        fire = Rule.next_local(self, max(local - self.shift, self.since))
+        return fire if fire >= LAST_SECOND else fire + self.shift

@@ -32,7 +32,7 @@ def public_holidays(places: tuple[str, ...], years: range) -> dict[str, str]:
     # Imported late, because it is slow to load and rarely needed.
     from holidays import country_holidays
 
-    found: dict[str, str] = {}
+    holidays: dict[str, str] = {}
     for place in places:
         match = _PLACE.fullmatch(place)
         if match is None:
@@ -41,8 +41,8 @@ def public_holidays(places: tuple[str, ...], years: range) -> dict[str, str]:
             days = country_holidays(match[1], subdiv=match[2], years=years, language="en_US")
         except NotImplementedError as error:
             raise ScheduleError(f"{place}: {' '.join(str(error).split())[:300]}", "holidays") from error
-        found |= {day.isoformat(): name for day, name in days.items() if day.year in years}
-    return found
+        holidays |= {day.isoformat(): name for day, name in days.items() if day.year in years}
+    return holidays
 
 
 # ---- Spans of time in which jobs do not run: whole days, fixed spans and recurring ones.
@@ -173,9 +173,9 @@ def _merged(ranges: Iterable[tuple[int, int]], gap: int) -> tuple[tuple[int, int
 
 def _day(text: str, year: int, month: int, day: int) -> int:
     try:
-        found = date(year, month, day)
+        parsed = date(year, month, day)
     except ValueError as error:
         raise ScheduleError(f"{text} does not exist ({error})", "days") from error
     if not 1970 <= year <= 2261:
         raise ScheduleError(f"{text} is outside the years 1970 to 2261", "days")
-    return found.toordinal() - EPOCH_ORDINAL
+    return parsed.toordinal() - EPOCH_ORDINAL

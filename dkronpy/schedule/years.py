@@ -45,9 +45,9 @@ class YearDays(msgspec.Struct, frozen=True, gc=False):
         year = date.fromordinal(day + EPOCH_ORDINAL).year
         start = date(year, 1, 1).toordinal() - EPOCH_ORDINAL
         while year < _LAST_YEAR:
-            found = self.shapes[_shape(year, start)] >> (day - start)
-            if found:
-                return day + lowest(found)
+            days = self.shapes[_shape(year, start)] >> (day - start)
+            if days:
+                return day + lowest(days)
             start += 365 + is_leap(year)
             day, year = start, year + 1
         return None
@@ -98,23 +98,23 @@ def _year(first: int, leap: bool, after_leap: bool) -> _Year:
 
 def _days(parts: DayParts, year: _Year) -> int:
     """Return the days of a year that match all given parts."""
-    found = (1 << year.length) - 1
+    days = (1 << year.length) - 1
     if parts.months:
-        found &= sum(_range(*year.months[month - 1]) for month in set(parts.months))
+        days &= sum(_range(*year.months[month - 1]) for month in set(parts.months))
     if parts.weeks:
-        found &= _weeks(parts, year)
+        days &= _weeks(parts, year)
     if parts.days_of_year:
-        found &= _union(day - 1 if day > 0 else year.length + day for day in parts.days_of_year)
+        days &= _union(day - 1 if day > 0 else year.length + day for day in parts.days_of_year)
     if parts.days_of_month:
-        found &= _union(
+        days &= _union(
             start + day - 1 if day > 0 else end + day
             for start, end in year.months
             for day in parts.days_of_month
             if abs(day) <= end - start
         )
     if parts.weekdays:
-        found &= _weekdays(parts, year)
-    return found
+        days &= _weekdays(parts, year)
+    return days
 
 
 def _weekdays(parts: DayParts, year: _Year) -> int:
@@ -122,7 +122,7 @@ def _weekdays(parts: DayParts, year: _Year) -> int:
     ranges = [(0, year.length)]
     if parts.by_month or parts.months:
         ranges = [year.months[month - 1] for month in parts.months or range(1, 13)]
-    found = _union(
+    days = _union(
         day
         for start, end in ranges
         for weekday, nth in parts.weekdays
@@ -130,8 +130,8 @@ def _weekdays(parts: DayParts, year: _Year) -> int:
     )
     for weekday, nth in parts.weekdays:
         if not nth:
-            found |= year.weekdays[weekday]
-    return found
+            days |= year.weekdays[weekday]
+    return days
 
 
 def _nth(year: _Year, start: int, end: int, weekday: int, nth: int) -> int:
@@ -150,7 +150,7 @@ def _weeks(parts: DayParts, year: _Year) -> int:
     begin = begin if begin < 4 else begin - 7
     weeks = (year.length - begin + 3) // 7
     numbers = {week if week > 0 else weeks + week + 1 for week in parts.weeks}
-    found = _union(
+    days = _union(
         day
         for week in numbers
         if 0 < week <= weeks
@@ -158,13 +158,13 @@ def _weeks(parts: DayParts, year: _Year) -> int:
         if 0 <= day < year.length
     )
     if 1 in parts.weeks:
-        found |= _range(min(begin + weeks * 7, year.length), year.length)
+        days |= _range(min(begin + weeks * 7, year.length), year.length)
     if begin > 0:
         earlier = (parts.week_start - (year.first - year.before)) % 7
         earlier = earlier if earlier < 4 else earlier - 7
         if -1 in parts.weeks or (year.before - earlier + 3) // 7 in parts.weeks:
-            found |= _range(0, begin)
-    return found
+            days |= _range(0, begin)
+    return days
 
 
 def _range(start: int, end: int) -> int:
@@ -172,8 +172,8 @@ def _range(start: int, end: int) -> int:
 
 
 def _union(days: Iterable[int]) -> int:
-    found = 0
+    union = 0
     for day in days:
         if day >= 0:
-            found |= 1 << day
-    return found
+            union |= 1 << day
+    return union

@@ -104,12 +104,12 @@ def advice(name: str) -> str:
     word = " ".join(name.split()).strip("\"'").replace("\N{MINUS SIGN}", "-")
     if offset := _OFFSET.fullmatch(word.upper().replace(" ", "")):
         return _for_offset(*offset.groups())
-    if (found := windows_zone(word)) is not None:
-        return f"did you mean {found}?"
+    if (zone := windows_zone(word)) is not None:
+        return f"did you mean {zone}?"
     posix = _POSIX.fullmatch(word.upper())
     short = (posix[2] or posix[1]) if posix else word.upper()
-    if found := _ABBREVIATIONS.get(_GERMAN.get(short, short)):
-        return f"name a city's zone instead, such as {_any_of(found.split())}"
+    if zone := _ABBREVIATIONS.get(_GERMAN.get(short, short)):
+        return f"name a city's zone instead, such as {_any_of(zone.split())}"
     names = {known.lower(): known for known in sorted(available_timezones()) if not known.startswith("Etc/GMT")}
     wanted = word.lower().replace(" ", "_")
     close = [wanted] if wanted in names else [lower for lower in names if lower.endswith("/" + wanted)]
@@ -212,10 +212,10 @@ def _of_rule(text: str, source: str) -> str:
         clock = ZoneInfo.from_file(BytesIO(head * 2 + f"\n{text}\n".encode()))
     except ValueError:  # not a rule, or one that does not say when summer time begins
         clock = None
-    found = None if clock is None else _same_clock(clock, "", _COMING)
-    if found is None:
+    name = None if clock is None else _same_clock(clock, "", _COMING)
+    if name is None:
         raise _unknown(f"{source} says {text[:64]!r}: {advice(text[:64])}")
-    return found
+    return name
 
 
 def _unknown(why: str) -> ScheduleError:
@@ -246,7 +246,7 @@ def _same_clock(clock: ZoneInfo, written: str, moments: Sequence[int]) -> str | 
 
 def _around_changes(clock: ZoneInfo) -> list[int]:
     """Return a time in each coming week, and the seconds before and after each change of the clock."""
-    found = list(_COMING)
+    times = list(_COMING)
     for low in _COMING:
         high = low + _WEEK
         after = _shown(clock, high)[0]
@@ -254,8 +254,8 @@ def _around_changes(clock: ZoneInfo) -> list[int]:
             while high - low > 1:
                 middle = (low + high) // 2
                 low, high = (low, middle) if _shown(clock, middle)[0] == after else (middle, high)
-            found += low, high
-    return found
+            times += low, high
+    return times
 
 
 def _shown(zone: tzinfo, second: int) -> tuple[float, str | None]:

@@ -126,9 +126,9 @@ class Zone:
 def zone(name: str) -> Zone:
     """Return the zone with an IANA name such as ``Europe/Berlin``. Raises ScheduleError, which suggests the name that
     was meant."""
-    if (found := known_zone(name)) is None:
+    if (known := known_zone(name)) is None:
         raise ScheduleError(f"unknown time zone {name[:64]!r}: {advice(name[:64])}", field="timezone")
-    return Zone(name, found)
+    return Zone(name, known)
 
 
 @functools.cache

@@ -163,10 +163,10 @@ class Failover(ABC, Generic[M, C]):
             self.leave(current, "it was closed")
         if self._connecting is None:
             self._connecting = asyncio.create_task(self._connect_to_any())
-        found = await asyncio.shield(self._connecting)
-        if isinstance(found, Unavailable):
-            raise Unavailable(str(found))  # each waiting task needs its own copy
-        return found
+        connection = await asyncio.shield(self._connecting)
+        if isinstance(connection, Unavailable):
+            raise Unavailable(str(connection))  # each waiting task needs its own copy
+        return connection
 
     def leave(self, connection: C, why: str) -> None:
         """Use the next machine from now on. Does nothing if `connection` was already replaced."""

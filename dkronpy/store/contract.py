@@ -170,16 +170,16 @@ _GUARD_BYTES: Final = 1000
 
 def batches(operations: Iterable[Operation]) -> list[list[Operation]]:
     """Return the operations in batches that each fit into one commit, together with a few guards."""
-    found: list[list[Operation]] = []
+    batches: list[list[Operation]] = []
     size = MAX_BYTES
     for operation in operations:
         more = len(operation.key.encode()) + (len(operation.value) if isinstance(operation, Put) else 0)
-        if size + more > MAX_BYTES - _GUARD_BYTES or len(found[-1]) == MOST:
-            found.append([])
+        if size + more > MAX_BYTES - _GUARD_BYTES or len(batches[-1]) == MOST:
+            batches.append([])
             size = 0
-        found[-1].append(operation)
+        batches[-1].append(operation)
         size += more
-    return found
+    return batches
 
 
 # ---- The options of a store, as the settings give them. Every store's module has a function `create` that takes them.

@@ -185,12 +185,12 @@ class Renewed(Generic[_Held]):
     def expiring(self) -> list[str]:
         """Return the problems that will become faults soon, or at the next start."""
         now = self._now()
-        found = [
+        expiring = [
             f"{what} expires on {day(end)}: renew it" for _, what, end in self._held.expiries if now < end < now + EARLY
         ]
         if self._invalid is not None:
-            found.append(f"the new {self._kind} certificate is invalid, the old one stays in use: {self._invalid}")
-        return found
+            expiring.append(f"the new {self._kind} certificate is invalid, the old one stays in use: {self._invalid}")
+        return expiring
 
     def _expired(self) -> list[str]:
         return [f"{what} expired on {day(end)}: renew it" for _, what, end in self._held.expiries if end <= self._now()]

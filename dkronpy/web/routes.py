@@ -24,7 +24,7 @@ _TAG: Final = re.compile(r'(?:W/)?("[^"]*?)(?:-(?:gzip|br|zstd))?"')
 
 def names(header: str, tag: str) -> bool:
     """Whether the header contains the entity tag, or `*`."""
-    return header.strip() == "*" or any(f'{found}"' == tag for found in _TAG.findall(header))
+    return header.strip() == "*" or any(f'{named}"' == tag for named in _TAG.findall(header))
 
 
 # ---- The dashboard's files. Each is read once, and compressed when a browser first asks for it.
@@ -93,12 +93,12 @@ class StaticFiles:
 
 def _imported(bodies: Mapping[str, bytes]) -> list[str]:
     """Return the modules that the page needs at once: `main.js` and all that it imports, directly or through others."""
-    found = ["main.js"]
-    for path in found:
+    modules = ["main.js"]
+    for path in modules:
         folder = posixpath.dirname(path)
         imports = [posixpath.normpath(posixpath.join(folder, name.decode())) for name in _IMPORT.findall(bodies[path])]
-        found += [name for name in dict.fromkeys(imports) if name not in found]
-    return found
+        modules += [name for name in dict.fromkeys(imports) if name not in modules]
+    return modules
 
 
 # ---- The routes of the dashboard. Its files are public, so they need no token.

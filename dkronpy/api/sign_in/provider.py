@@ -100,8 +100,8 @@ def _reason(body: bytes) -> str:
         refusal = msgspec.json.decode(body, type=_Refusal)
     except msgspec.DecodeError:
         return ""
-    found = ": ".join(filter(None, (refusal.error, refusal.error_description)))
-    return f": {found[:300]}" if found else ""
+    reason = ": ".join(filter(None, (refusal.error, refusal.error_description)))
+    return f": {reason[:300]}" if reason else ""
 
 
 # ---- The identity provider: what it publishes about itself, and its statements about people.
@@ -178,20 +178,20 @@ class Provider:
 
     async def sign_in_url(self, attempt: Attempt, back: str) -> str:
         """Return where the person signs in, who then comes `back`. Raises ProviderError."""
-        found = await self._describe()
-        url, _ = self._client(found, back).create_authorization_url(
-            found.authorization_endpoint, attempt.state, attempt.verifier, nonce=attempt.nonce
+        provider = await self._describe()
+        url, _ = self._client(provider, back).create_authorization_url(
+            provider.authorization_endpoint, attempt.state, attempt.verifier, nonce=attempt.nonce
         )
         return url
 
     async def statement(self, code: str, attempt: Attempt, back: str) -> Statement:
         """Exchange the code, with which the person came back, for what the provider says about them. Raises
         ProviderError."""
-        found = await self._describe()
-        client = self._client(found, back)
+        provider = await self._describe()
+        client = self._client(provider, back)
         form = prepare_token_request("authorization_code", "", back, code=code, code_verifier=attempt.verifier)
         url, headers, form = client.client_auth(client.token_endpoint_auth_method).prepare(
-            "POST", found.token_endpoint, {"Content-Type": "application/x-www-form-urlencoded"}, form
+            "POST", provider.token_endpoint, {"Content-Type": "application/x-www-form-urlencoded"}, form
         )
         tokens = await call(url, _Tokens, self._ca_file, headers=headers, form=form)
         token = await self._decoded(tokens.id_token)
@@ -207,9 +207,9 @@ class Provider:
             raise _unaccepted(error) from None
         named = any(claim in claims for claim in self.settings.name_claims)
         whole = named and self.settings.oidc_groups_claim in claims
-        if found.userinfo_endpoint and tokens.access_token and not whole:
+        if provider.userinfo_endpoint and tokens.access_token and not whole:
             more = await call(
-                found.userinfo_endpoint,
+                provider.userinfo_endpoint,
                 dict[str, Any],
                 self._ca_file,
                 headers={"Authorization": f"Bearer {tokens.access_token}"},
@@ -222,16 +222,16 @@ class Provider:
     async def sign_out_url(self, id_token: str, back: str) -> str | None:
         """Return where the person ends their session at the provider, and then comes `back`; None if it has no such
         page. Raises ProviderError."""
-        found = await self._describe()
-        if not found.end_session_endpoint:
+        provider = await self._describe()
+        if not provider.end_session_endpoint:
             return None
         query = {
             "id_token_hint": id_token,
             "client_id": self.settings.oidc_client_id,
             "post_logout_redirect_uri": back,
         }
-        joint = "&" if "?" in found.end_session_endpoint else "?"
-        return f"{found.end_session_endpoint}{joint}{urlencode(query)}"
+        joint = "&" if "?" in provider.end_session_endpoint else "?"
+        return f"{provider.end_session_endpoint}{joint}{urlencode(query)}"
 
     async def signed_out(self, logout_token: str) -> tuple[str, str]:
         """Return who has signed out at the provider, and of which session there; one of them may be empty. Raises
@@ -285,10 +285,12 @@ class Provider:
         if self._description is None or time.monotonic() - self._described > FRESH:
             issuer = self.settings.oidc_issuer
             url = f"{issuer.rstrip('/')}/.well-known/openid-configuration"
-            found = await call(url, Description, self._ca_file)
-            if found.issuer != issuer:
-                raise ProviderError(f"the identity provider calls itself {found.issuer!r}: set oidc-issuer to that")
-            self._description, self._described = found, time.monotonic()
+            description = await call(url, Description, self._ca_file)
+            if description.issuer != issuer:
+                raise ProviderError(
+                    f"the identity provider calls itself {description.issuer!r}: set oidc-issuer to that"
+                )
+            self._description, self._described = description, time.monotonic()
         return self._description
 
     def _ours(self) -> dict[str, ClaimsOption]:
@@ -313,8 +315,8 @@ class Provider:
         """Return the keys with which the provider signs. Raises ProviderError, and JoseError if it has none."""
         if self._keys is None or (renew and time.monotonic() - self._asked > KEYS_APART):
             self._asked = time.monotonic()
-            found = await call((await self._describe()).jwks_uri, dict[str, Any], self._ca_file)
-            self._keys = KeySet.import_key_set({"keys": found.get("keys") or []})
+            published = await call((await self._describe()).jwks_uri, dict[str, Any], self._ca_file)
+            self._keys = KeySet.import_key_set({"keys": published.get("keys") or []})
         return self._keys
 
 

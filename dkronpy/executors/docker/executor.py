@@ -40,7 +40,7 @@ class Frames:
 
     def feed(self, data: bytes) -> bytes:
         """Return the output in the next piece of data."""
-        found: list[bytes] = []
+        pieces: list[bytes] = []
         at = 0
         while at < len(data):
             if not self._left:
@@ -50,10 +50,10 @@ class Frames:
                 if len(self._header) == _HEADER:
                     self._left, self._header = int.from_bytes(self._header[4:]), b""
                 continue
-            found.append(data[at : at + self._left])
-            at += len(found[-1])
-            self._left -= len(found[-1])
-        return b"".join(found)
+            pieces.append(data[at : at + self._left])
+            at += len(pieces[-1])
+            self._left -= len(pieces[-1])
+        return b"".join(pieces)
 
 
 class OutputWriter:
@@ -136,8 +136,8 @@ def labels(context: Context) -> dict[str, str]:
 async def remove_left_behind(engine: Engine) -> None:
     """Remove what earlier runs of this node have left. Raises EngineError."""
     filters = msgspec.json.encode({"label": [f"{_SPOOL}={this_run().spool}"]}).decode()
-    found = await engine.call("GET", "/containers/json", all="true", filters=filters)
-    left = [item["Id"] for item in found if is_gone(item["Labels"][_MARK])]
+    containers = await engine.call("GET", "/containers/json", all="true", filters=filters)
+    left = [item["Id"] for item in containers if is_gone(item["Labels"][_MARK])]
     await asyncio.gather(*(remove(engine, f"/containers/{container}") for container in left))
 
 

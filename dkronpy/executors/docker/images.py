@@ -34,10 +34,10 @@ def registry(image: str) -> str:
 async def login(image: str, user: str, password: str, environment: Mapping[str, str]) -> str:
     """Return the login for an image's registry as the API wants it, "" if there is none. Raises Failed."""
     host = registry(image)
-    found = {"username": user, "password": password} if user else await _kept(host, environment)
-    if not found:
+    login = {"username": user, "password": password} if user else await _kept(host, environment)
+    if not login:
         return ""
-    return base64.urlsafe_b64encode(msgspec.json.encode({**found, "serveraddress": host})).decode()
+    return base64.urlsafe_b64encode(msgspec.json.encode({**login, "serveraddress": host})).decode()
 
 
 async def _kept(host: str, environment: Mapping[str, str]) -> dict[str, str]:
@@ -71,10 +71,10 @@ async def _from_helper(name: str, key: str) -> dict[str, str]:
     answer, _ = await process.communicate(key.encode())
     if process.returncode:
         return {}
-    found = msgspec.json.decode(answer, type=dict[str, str])
-    if found.get("Username") == "<token>":
-        return {"identitytoken": found["Secret"]}
-    return {"username": found["Username"], "password": found["Secret"]}
+    login = msgspec.json.decode(answer, type=dict[str, str])
+    if login.get("Username") == "<token>":
+        return {"identitytoken": login["Secret"]}
+    return {"username": login["Username"], "password": login["Secret"]}
 
 
 # ---- Brings the image of a run.

@@ -165,11 +165,11 @@ def mount(volume: str) -> dict[str, Any] | None:
         raise ValueError(f"volumes: {volume[:80]!r} has an unknown option, {min(unknown)[:80]!r}: write ro or rw")
     if options & _BIND_ONLY:
         return None
-    found: dict[str, Any] = {"Source": source, "Target": target, "ReadOnly": "ro" in options}
+    mount: dict[str, Any] = {"Source": source, "Target": target, "ReadOnly": "ro" in options}
     if not source.startswith("/"):
-        return {"Type": "volume", **found, "VolumeOptions": {"NoCopy": "nocopy" in options}}
+        return {"Type": "volume", **mount, "VolumeOptions": {"NoCopy": "nocopy" in options}}
     propagation = next(iter(options & _PROPAGATIONS), "")
-    return {"Type": "bind", **found} | ({"BindOptions": {"Propagation": propagation}} if propagation else {})
+    return {"Type": "bind", **mount} | ({"BindOptions": {"Propagation": propagation}} if propagation else {})
 
 
 def container(options: DockerOptions, env: Mapping[str, str], labels: Mapping[str, str]) -> dict[str, Any]:

@@ -110,8 +110,8 @@ class Cluster:
         least every so many seconds. Raises ApiError if the API server is away for longer than `patience` seconds."""
         while True:
             listed = await self.call("GET", path, patience=patience, labelSelector=selector)
-            found = {item["metadata"]["uid"]: item for item in listed["items"]}
-            yield [*found.values()]
+            objects = {item["metadata"]["uid"]: item for item in listed["items"]}
+            yield [*objects.values()]
             pace = often()
             query = {
                 "watch": "true",
@@ -123,10 +123,10 @@ class Cluster:
                 async with aclosing(self._events(path, query)) as events:
                     async for event in events:
                         item = event["object"]
-                        found[item["metadata"]["uid"]] = item
+                        objects[item["metadata"]["uid"]] = item
                         if event["type"] == "DELETED":
-                            del found[item["metadata"]["uid"]]
-                        yield [*found.values()]
+                            del objects[item["metadata"]["uid"]]
+                        yield [*objects.values()]
                         if often() != pace:
                             break
             except ApiError as error:

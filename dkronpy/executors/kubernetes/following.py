@@ -159,7 +159,7 @@ class Following:
                     f"{self._core}/pods", f"job-name={self._name}", patience=LEASE, often=self._how_often
                 )
                 async with aclosing(watching):
-                    ends = (end async for found in watching if (end := await self._look(found, copy)) is not None)
+                    ends = (end async for update in watching if (end := await self._look(update, copy)) is not None)
                     end = await anext(ends)
                 renewing.cancel()
                 for log in self._logs.values():

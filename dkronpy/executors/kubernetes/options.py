@@ -106,13 +106,13 @@ def _with_modes(value: Any) -> Any:
         return [_with_modes(item) for item in cast("list[Any]", value)]
     if not isinstance(value, dict):
         return value
-    found: dict[str, Any] = {}
+    converted: dict[str, Any] = {}
     for key, item in cast("dict[str, Any]", value).items():
         if key in ("mode", "defaultMode") and isinstance(item, str) and item[:1] == "0" and item.isdecimal():
-            found[key] = int(item, 8)
+            converted[key] = int(item, 8)
         else:
-            found[key] = _with_modes(item) if key in _WITH_MODES else item
-    return found
+            converted[key] = _with_modes(item) if key in _WITH_MODES else item
+    return converted
 
 
 def _kept(metadata: Object) -> Object:
@@ -121,12 +121,12 @@ def _kept(metadata: Object) -> Object:
 
 
 def _object(source: Object, key: str) -> Object:
-    found: object = source.get(key)
-    if found is None:
+    value: object = source.get(key)
+    if value is None:
         return {}
-    if not isinstance(found, dict):
+    if not isinstance(value, dict):
         raise ValueError(f"{key}: must be an object")
-    return cast("Object", found)
+    return cast("Object", value)
 
 
 # ---- What a job says about its pod.

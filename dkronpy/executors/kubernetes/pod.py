@@ -101,7 +101,7 @@ def end(pod: Object, names: Iterable[str]) -> End | None:
 
 def disruption(pod: Object) -> str:
     """Return why Kubernetes removes a pod, "" if it doesn't say so."""
-    return next((_said(found) for found in _conditions(pod) if found.get("type") == "DisruptionTarget"), "")
+    return next((_said(condition) for condition in _conditions(pod) if condition.get("type") == "DisruptionTarget"), "")
 
 
 def _conditions(pod: Object) -> Iterable[Object]:

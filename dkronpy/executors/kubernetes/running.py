@@ -31,8 +31,8 @@ def labels() -> Mapping[str, str]:
 async def delete_left_behind(cluster: Cluster, jobs: str, patience: float) -> None:
     """Delete what earlier runs of this node have left in a namespace. Raises ApiError."""
     selector = f"{_SPOOL}={this_run().spool}"
-    found = await cluster.call("GET", jobs, patience=patience, labelSelector=selector, resourceVersion="0")
-    for job in found["items"]:
+    left = await cluster.call("GET", jobs, patience=patience, labelSelector=selector, resourceVersion="0")
+    for job in left["items"]:
         if is_gone(job["metadata"]["labels"][_MARK]):
             await cluster.delete_job(f"{jobs}/{job['metadata']['name']}", patience)
 

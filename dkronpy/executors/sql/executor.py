@@ -223,8 +223,8 @@ class Check:
         if self._condition is not None and (name := self._condition.column) != _ROWS:
             names = [column.lower() for column in columns]
             if name.lower() not in names:
-                found = f"the columns are {', '.join(columns)}" if columns else "the statement returns no rows"
-                raise Failed(f"fail_if: there is no column {name}: {found}")
+                hint = f"the columns are {', '.join(columns)}" if columns else "the statement returns no rows"
+                raise Failed(f"fail_if: there is no column {name}: {hint}")
             self._place = names.index(name.lower())
 
     def see(self, rows: Sequence[Row]) -> None:

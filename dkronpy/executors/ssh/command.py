@@ -230,9 +230,9 @@ class Command(asyncssh.SSHClientSession[bytes]):
             self._over.set()
 
     def data_received(self, data: bytes, datatype: int | None) -> None:
-        if datatype == asyncssh.EXTENDED_DATA_STDERR and not self._group.done() and (found := _GROUP.search(data)):
-            self._group.set_result(int(found[1]))
-            data = data[: found.start()] + data[found.end() :]
+        if datatype == asyncssh.EXTENDED_DATA_STDERR and not self._group.done() and (match := _GROUP.search(data)):
+            self._group.set_result(int(match[1]))
+            data = data[: match.start()] + data[match.end() :]
         self._size += len(data)
         sys.stdout.buffer.write(data)
         sys.stdout.buffer.flush()

@@ -180,10 +180,10 @@ def decompressed(data: bytes, at: int, limit: int) -> tuple[bytes, int]:
     """Decompress the message at `at`, to at most `limit` bytes. Returns the data and the offset of the message's end.
 
     Raises CodecError."""
-    found, at = decode(Compressed, data, at)
-    if found.algo != _LZW:
-        raise CodecError(f"compression {found.algo} is unknown")
-    return lzw.decompress(found.buf, limit), at
+    compressed, at = decode(Compressed, data, at)
+    if compressed.algo != _LZW:
+        raise CodecError(f"compression {compressed.algo} is unknown")
+    return lzw.decompress(compressed.buf, limit), at
 
 
 def _split(data: bytes) -> Iterator[bytes]:

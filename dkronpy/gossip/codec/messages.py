@@ -214,5 +214,5 @@ def decode_message(data: bytes) -> Message | None:
         raise CodecError("the message is empty")
     if data[0] == MessageType.USER:
         return User(data[1:])
-    found = _TYPES.get(data[0])
-    return None if found is None else decode(found, data, 1)[0]
+    kind = _TYPES.get(data[0])
+    return None if kind is None else decode(kind, data, 1)[0]

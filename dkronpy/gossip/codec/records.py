@@ -77,11 +77,11 @@ def _record_reader(kind: type[R]) -> Callable[[Value], R]:
     def read(value: Value) -> R:
         if not isinstance(value, dict):
             raise CodecError(f"a {kind.__name__} is not a map")
-        found: dict[str, Any] = {}
+        values: dict[str, Any] = {}
         for key, part in value.items():
             if part is not None and (field := fields.get(key)):
-                found[field[0]] = field[1](part)
-        return kind(**found)
+                values[field[0]] = field[1](part)
+        return kind(**values)
 
     return read
 

@@ -230,8 +230,8 @@ def decode_serf(data: bytes) -> SerfMessage | Relay | None:
         if header.dest_addr.port not in range(1 << 16):
             raise CodecError(f"{header.dest_addr.port} is not a port")
         return Relay(Address(ip_text(header.dest_addr.ip), header.dest_addr.port), header.dest_name, data[at:])
-    found = _TYPES.get(data[0])
-    return None if found is None else decode(found, data, 1)[0]
+    kind = _TYPES.get(data[0])
+    return None if kind is None else decode(kind, data, 1)[0]
 
 
 def decode_as(kind: type[P], data: bytes) -> P:

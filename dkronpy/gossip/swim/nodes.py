@@ -100,14 +100,14 @@ class Nodes:
 
     def some(self, count: int, accept: Callable[[Node], bool]) -> list[Node]:
         """Return up to `count` random nodes that `accept` allows. May miss a few if most are rejected."""
-        found: dict[Node, None] = {}
+        picked: dict[Node, None] = {}
         for _ in range(3 * len(self._order)):
-            if len(found) == count:
+            if len(picked) == count:
                 break
             node = self._order[int(self._rng.random() * len(self._order))]
             if accept(node):
-                found[node] = None
-        return list(found)
+                picked[node] = None
+        return list(picked)
 
     def next(self, accept: Callable[[Node], bool], keep: Callable[[Node], bool]) -> Node | None:
         """Return the next node to probe. Each round visits every node, in a new order. Between rounds, forget nodes for

@@ -85,8 +85,8 @@ class MongoAuditLog(AuditLog):
             conditions.append({"name": {"$in": list(query.names)}})
         if query.allowed is not None:
             conditions.append({"action": {"$ne" if query.allowed else "$eq": Action.REFUSED.value}})
-        found = self._acts.find({"$and": conditions}, ["record"]).sort("_id", -1).limit(limit)
-        return [(document["_id"], _decode(document["record"])) for document in await found.to_list()]
+        cursor = self._acts.find({"$and": conditions}, ["record"]).sort("_id", -1).limit(limit)
+        return [(document["_id"], _decode(document["record"])) for document in await cursor.to_list()]
 
     async def prune(self, before: str) -> None:
         await self._acts.delete_many({"_id": {"$lt": before}})

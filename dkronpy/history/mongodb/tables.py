@@ -62,8 +62,8 @@ class MongoTables(Tables):
     # ---- executions
 
     async def executions(self, keys: Collection[Key]) -> dict[Key, Execution]:
-        found = await self._executions({"_id": {"$in": [_id(key) for key in keys]}})
-        return {execution.key: execution for execution in found}
+        executions = await self._executions({"_id": {"$in": [_id(key) for key in keys]}})
+        return {execution.key: execution for execution in executions}
 
     async def find(self, external_id: str) -> list[Execution]:
         return await self._executions({EXTERNAL: external_id})
@@ -126,11 +126,11 @@ class MongoTables(Tables):
         await self._execution.delete_many({"_id": {"$in": ids}})
 
     async def page(self, query: Query, after: Position | None, limit: int) -> list[Execution]:
-        found: list[Execution] = []
+        page: list[Execution] = []
         for conditions in _ranges(query, after):
-            if len(found) < limit:
-                found += await self._executions(conditions, _ORDER, limit - len(found))
-        return found
+            if len(page) < limit:
+                page += await self._executions(conditions, _ORDER, limit - len(page))
+        return page
 
     async def count(self, query: Query) -> int:
         for conditions in _ranges(query, None):
@@ -159,17 +159,17 @@ class MongoTables(Tables):
             {"$sort": {"run": -1, "start": -1}},
             {"$group": {"_id": "$run", "start": {"$first": "$start"}, "stop": {"$first": "$stop"}}},
         ]
-        found = await (await self._output.aggregate(newest)).to_list()
-        return {ids[document["_id"]]: _extent(document) for document in found}
+        documents = await (await self._output.aggregate(newest)).to_list()
+        return {ids[document["_id"]]: _extent(document) for document in documents}
 
     async def _all_extents(self, keys: Collection[Key]) -> dict[Key, list[Extent]]:
         """Return the places of each output's pieces, in order."""
         ids = {_id(key): key for key in keys}
         cursor = self._output.find({"run": {"$in": list(ids)}}, ["run", "start", "stop"])
-        found: dict[Key, list[Extent]] = {}
+        extents: dict[Key, list[Extent]] = {}
         for document in await _sorted(cursor, [("start", 1)]):
-            found.setdefault(ids[document["run"]], []).append(_extent(document))
-        return found
+            extents.setdefault(ids[document["run"]], []).append(_extent(document))
+        return extents
 
     async def extents(self, key: Key, begin: int, end: int) -> list[Extent]:
         cursor = self._output.find(_within(key, begin, end), ["start", "stop"])
@@ -184,9 +184,9 @@ class MongoTables(Tables):
         return (await _sorted(cursor, [("start", 1)]))[0]["start"]
 
     async def append(self, key: Key, start: int, data: bytes) -> None:
-        (held,) = await self._output.find({"_id": _piece_id(key, start)}, ["data", "stop"]).to_list()
-        unchanged = {"_id": held["_id"], "stop": held["stop"]}
-        grown = {"data": held["data"] + data, "stop": held["stop"] + len(data)}
+        (stored,) = await self._output.find({"_id": _piece_id(key, start)}, ["data", "stop"]).to_list()
+        unchanged = {"_id": stored["_id"], "stop": stored["stop"]}
+        grown = {"data": stored["data"] + data, "stop": stored["stop"] + len(data)}
         await self._output.update_one(unchanged, {"$set": grown})
 
     async def insert_pieces(self, pieces: Sequence[tuple[Key, int, bytes]]) -> None:
@@ -204,19 +204,19 @@ class MongoTables(Tables):
         await self._output.delete_many({"run": _id(key), "stop": {"$lte": kept_from}})
 
     async def tails(self, lengths: Mapping[Key, int]) -> dict[Key, tuple[int, list[Piece]]]:
-        held = await self._all_extents(lengths)
-        sizes = {key: sum(extents[-1]) for key, extents in held.items()}
+        stored = await self._all_extents(lengths)
+        sizes = {key: sum(extents[-1]) for key, extents in stored.items()}
         ids = {
             _piece_id(key, extent.start): key
-            for key, extents in held.items()
+            for key, extents in stored.items()
             for extent in extents
             if sum(extent) > sizes[key] - lengths[key]
         }
-        found: dict[Key, tuple[int, list[Piece]]] = {key: (size, []) for key, size in sizes.items()}
+        tails: dict[Key, tuple[int, list[Piece]]] = {key: (size, []) for key, size in sizes.items()}
         cursor = self._output.find({"_id": {"$in": list(ids)}}, ["start", "data"])
         for document in await _sorted(cursor, [("start", 1)]):
-            found[ids[document["_id"]]][1].append((document["start"], document["data"]))
-        return found
+            tails[ids[document["_id"]]][1].append((document["start"], document["data"]))
+        return tails
 
     # ---- counters, merge limits and figures
 
@@ -286,8 +286,8 @@ class MongoTables(Tables):
     async def _keys(self, conditions: Document, order: str, limit: int) -> list[Key]:
         cursor = self._execution.find(conditions, ["job", "grp", "attempt", "node"]).limit(limit)
         return [
-            (found["job"], found["grp"], found["attempt"], found["node"])
-            for found in await _sorted(cursor, [(order, 1)])
+            (document["job"], document["grp"], document["attempt"], document["node"])
+            for document in await _sorted(cursor, [(order, 1)])
         ]
 
     async def first_end(self, job: str, states: Collection[State]) -> int | None:

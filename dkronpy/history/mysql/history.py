@@ -101,7 +101,7 @@ def connect_options(dsn: str, password: str | None = None) -> dict[str, Any]:
     if unknown := sorted(query.keys() - _TLS_OPTIONS):
         known = ", ".join(sorted(_TLS_OPTIONS))
         raise ValueError(f"{parts.scheme}://…?{unknown[0]}=…: unknown option; use only {known}")
-    found: dict[str, Any] = {
+    options: dict[str, Any] = {
         "host": parts.hostname or "localhost",
         "port": parts.port or 3306,
         "user": unquote(parts.username or ""),
@@ -113,8 +113,8 @@ def connect_options(dsn: str, password: str | None = None) -> dict[str, Any]:
         "init_command": _MODE,
     }
     if context := _tls(query):
-        found["ssl"] = context
-    return found
+        options["ssl"] = context
+    return options
 
 
 def _tls(query: dict[str, str]) -> ssl.SSLContext | None:

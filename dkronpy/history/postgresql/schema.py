@@ -213,8 +213,8 @@ class SchemaChange(NamedTuple):
 async def missing(connection: Connection) -> list[SchemaChange]:
     """Return the changes that the tables lack. Raises HistoryError if the database can't hold a history, or holds a
     newer one."""
-    (held,) = await connection.fetch(_HELD)
-    encoding, schema, ours, executions, external_run, act, runs, words, version_key, execution_key = held
+    (stored,) = await connection.fetch(_HELD)
+    encoding, schema, ours, executions, external_run, act, runs, words, version_key, execution_key = stored
     if encoding != "UTF8":
         raise HistoryError(f"the history's database has the encoding {encoding}: create it with ENCODING 'UTF8'")
     if not schema:

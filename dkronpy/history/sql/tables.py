@@ -82,8 +82,8 @@ class SqlTables(Tables):
     async def executions(self, keys: Collection[Key]) -> dict[Key, Execution]:
         if not keys:
             return {}
-        found = [_decode(row[0]) for row in await self._look_up("record", "execution", KEY, keys)]
-        return {execution.key: execution for execution in found}
+        executions = [_decode(row[0]) for row in await self._look_up("record", "execution", KEY, keys)]
+        return {execution.key: execution for execution in executions}
 
     async def find(self, external_id: str) -> list[Execution]:
         if "\0" in external_id:  # some databases reject it
@@ -122,16 +122,16 @@ class SqlTables(Tables):
                 await self._sql.delete("external_run", KEY, [_key(row) for row in external])
 
     async def page(self, query: Query, after: Position | None, limit: int) -> list[Execution]:
-        found: list[Execution] = []
+        page: list[Execution] = []
         if _matches_nothing(query):
-            return found
+            return page
         if query.jobs is not None:
             return await self._page_of_some(query, after, limit)
         for statement, parameters in page_statements(self._sql, query, after):
-            if len(found) < limit:
-                rows = await self._sql.fetch(statement, **parameters, limit=limit - len(found))
-                found += [_decode(row[-1]) for row in rows]
-        return found
+            if len(page) < limit:
+                rows = await self._sql.fetch(statement, **parameters, limit=limit - len(page))
+                page += [_decode(row[-1]) for row in rows]
+        return page
 
     async def _page_of_some(self, query: Query, after: Position | None, limit: int) -> list[Execution]:
         """Pick the runs of some jobs in an index, and only then read their records: there may be many others between
@@ -153,9 +153,9 @@ class SqlTables(Tables):
     ) -> tuple[list[Execution], Position | None]:
         """Search in the database, because most outputs are one small piece. Longer outputs are always returned: the
         caller joins their pieces and searches them."""
-        found: list[Execution] = []
+        suspects: list[Execution] = []
         if _matches_nothing(query):
-            return found, None
+            return suspects, None
         since, until = bounds(query)
         spans, rest = [(since, until)], None
         if after is not None:  # most searches end among the first executions, without the index
@@ -164,21 +164,21 @@ class SqlTables(Tables):
         examined = 0
         for number, (first, last) in enumerate(spans):
             if number == _SPANS:
-                return found, await self._before_next(query, last)
+                return suspects, await self._before_next(query, last)
             part = msgspec.structs.replace(query, group=None, since=first, until=last)
             for page, parameters in page_statements(self._sql, part, after, POSITION):
                 more, count, ending = await self._examine(page, parameters, text, _EXAMINED - examined)
-                found += more
+                suspects += more
                 examined += count
                 if examined == _EXAMINED:
-                    return found, ending
-        return found, None if rest is None else await self._before_next(query, rest)
+                    return suspects, ending
+        return suspects, None if rest is None else await self._before_next(query, rest)
 
     async def _before_next(self, query: Query, until: int) -> Position | None:
         """Return the position before the next executions that match, in groups <= `until`; None if there are none. A
         cursor with `until` itself would tell when another job has run."""
-        found = await self.page(query, _below(until + 1), 1)
-        return _below(found[0].group + 1) if found else None
+        page = await self.page(query, _below(until + 1), 1)
+        return _below(page[0].group + 1) if page else None
 
     async def spans(self, text: bytes, since: int, until: int) -> tuple[list[Span], int | None]:
         """Return spans of groups in [since, until], newest first. They hold every run whose output may contain `text`,
@@ -202,11 +202,11 @@ class SqlTables(Tables):
             limit=limit,
             text=text,
         )
-        found = sorted((_decode(row[5]) for row in rows if not row[0]), key=newest_first)
+        examined = sorted((_decode(row[5]) for row in rows if not row[0]), key=newest_first)
         for count, group, attempt, node, job, _ in rows:
             if count:
-                return found, count, Position(group, attempt, _text(node), _text(job))
-        return found, 0, None
+                return examined, count, Position(group, attempt, _text(node), _text(job))
+        return examined, 0, None
 
     async def count(self, query: Query) -> int:
         if _matches_nothing(query):
@@ -215,7 +215,7 @@ class SqlTables(Tables):
         return (await self._sql.fetch(statement, **parameters))[0][0]
 
     async def neighbours(self, job: str, group: int) -> list[Execution]:
-        found: list[Execution] = []
+        neighbours: list[Execution] = []
         for condition in (
             "< :grp ORDER BY grp DESC, attempt DESC, node LIMIT 1",
             "= :grp LIMIT 1",
@@ -224,8 +224,8 @@ class SqlTables(Tables):
             rows = await self._sql.fetch(
                 f"SELECT record FROM execution WHERE job = :job AND grp {condition}", job=job, grp=group
             )
-            found += [_decode(row[0]) for row in rows]
-        return found
+            neighbours += [_decode(row[0]) for row in rows]
+        return neighbours
 
     async def previous(self, job: str, state: State, group: int) -> Execution | None:
         rows = await self._sql.fetch(

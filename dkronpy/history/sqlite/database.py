@@ -204,8 +204,8 @@ def _migrate(connection: sqlite3.Connection, path: Path) -> None:
     for number, script in enumerate(MIGRATIONS[version:], version + 1):
         mark = f"PRAGMA application_id = {APPLICATION_ID}; PRAGMA user_version = {number};"
         connection.executescript(f"BEGIN IMMEDIATE; {script} {mark} COMMIT;")
-    held = {name for (name,) in connection.execute("SELECT name FROM sqlite_master")}
-    if missing := [script for name, script in ADDED.items() if name not in held]:
+    stored = {name for (name,) in connection.execute("SELECT name FROM sqlite_master")}
+    if missing := [script for name, script in ADDED.items() if name not in stored]:
         connection.executescript(f"BEGIN IMMEDIATE; {' '.join(missing)} COMMIT;")
     if connection.execute(UNKNOWN_WRITER).fetchone():
         connection.executescript(f"BEGIN IMMEDIATE; {EMPTY_INDEX} COMMIT;")

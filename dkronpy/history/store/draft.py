@@ -46,12 +46,12 @@ class CommitDraft:
 
     def change(self, old: Execution | None, new: Execution | None) -> None:
         """Replace `old` with `new`."""
-        found = self._keys.indexed(new) if new else set[str]()
+        indexed = self._keys.indexed(new) if new else set[str]()
         before = self._keys.indexed(old) if old else set[str]()
-        for key in before - found:
+        for key in before - indexed:
             self._delete(key)
         if new:
-            self._put_record(new, self._keys.record(new.key), encode_record(new), found - before)
+            self._put_record(new, self._keys.record(new.key), encode_record(new), indexed - before)
         elif old:
             self._delete(self._keys.record(old.key))
             if old.state.ran:
@@ -185,10 +185,10 @@ async def write_figures(store: Store, prefix: str, figures: Sequence[JobFigures]
 
 async def _write(store: Store, prefix: str, batch: Sequence[JobFigures]) -> None:
     while True:
-        held = await _entries(store, prefix, [of.job for of in batch])
+        stored = await _entries(store, prefix, [of.job for of in batch])
         guards: list[Guard] = []
         puts: list[Put] = []
-        for of, entry in zip(batch, held, strict=True):
+        for of, entry in zip(batch, stored, strict=True):
             if entry is None or decode_figures(entry.value).figures.age < of.figures.age:
                 guards.append(Guard(prefix + of.job, entry.revision if entry else 0))
                 puts.append(Put(prefix + of.job, _encode(of)))
@@ -202,8 +202,8 @@ async def _write(store: Store, prefix: str, batch: Sequence[JobFigures]) -> None
 
 async def read_figures(store: Store, prefix: str, jobs: Collection[str]) -> dict[str, JobFigures]:
     """Return the figures of these jobs."""
-    held = await _entries(store, prefix, jobs)
-    return {of.job: of for of in (decode_figures(entry.value) for entry in held if entry)}
+    stored = await _entries(store, prefix, jobs)
+    return {of.job: of for of in (decode_figures(entry.value) for entry in stored if entry)}
 
 
 async def delete_figures(store: Store, prefix: str, job: str, before: int) -> None:

@@ -87,8 +87,8 @@ async def delete(writer: StoreWriter, job: str, until: int) -> int:
 
 async def rewrite(writer: StoreWriter, job: str, records: Mapping[Key, Execution | None]) -> None:
     """Do `History.rewrite`."""
-    held = await writer.load(job)
-    await writer.change([[(old, records[old.key])] for old in held.oldest_first() if old.key in records])
+    stored = await writer.load(job)
+    await writer.change([[(old, records[old.key])] for old in stored.oldest_first() if old.key in records])
     await writer.flush()
     writer.summaries[job] = (await writer.load(job)).summary()
 
@@ -199,13 +199,13 @@ class StoreHistory(History):
         key = self._keys.output((chunk.job, chunk.group, chunk.attempt, chunk.node))
         with self._reading():
             while True:
-                held = await self._store.get(key)
-                old = decode_output(held.value) if held else ()
+                stored = await self._store.get(key)
+                old = decode_output(stored.value) if stored else ()
                 new = encode_output(with_chunk(old, chunk.offset, chunk.data, self._output_limit))
-                if not chunk.data or (held is not None and new == held.value):
+                if not chunk.data or (stored is not None and new == stored.value):
                     return
                 try:
-                    await self._store.commit([Guard(key, held.revision if held else 0)], [Put(key, new)])
+                    await self._store.commit([Guard(key, stored.revision if stored else 0)], [Put(key, new)])
                 except Conflict:  # another chunk of the same output has arrived
                     continue
                 return
@@ -234,13 +234,13 @@ class StoreHistory(History):
     ) -> StoredOutput:
         key = (job, group, attempt, node)
         with self._reading():
-            held = await self._reader.outputs([key])
-        return read(held[key], offset, limit, self._output_limit)
+            stored = await self._reader.outputs([key])
+        return read(stored[key], offset, limit, self._output_limit)
 
     async def outputs(self, keys: Collection[Key], *, tail: int) -> dict[Key, StoredOutput]:
         with self._reading():
-            held = await self._reader.outputs(keys)
-        return {key: last_of(stretches, tail, self._output_limit) for key, stretches in held.items()}
+            stored = await self._reader.outputs(keys)
+        return {key: last_of(stretches, tail, self._output_limit) for key, stretches in stored.items()}
 
     async def replace_output(self, job: str, group: int, attempt: int, node: str, text: bytes, *, size: int) -> None:
         key = (job, group, attempt, node)

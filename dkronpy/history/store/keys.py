@@ -119,11 +119,11 @@ class HistoryKeys:
     def indexed(self, execution: Execution) -> set[str]:
         """Return the index keys that find the execution without its job."""
         group, attempt, node = execution.key[1:]
-        found = within_all(group, attempt, node, execution.job)
+        place = within_all(group, attempt, node, execution.job)
         prefixes = {self.in_state(execution.state, among) for among in (None, node)}
         if execution.reported:
             prefixes.add(self.external(execution.reported))
-        return {prefix + found for prefix in prefixes}
+        return {prefix + place for prefix in prefixes}
 
     def external(self, id: str) -> str:
         """Return the prefix of the places of all executions that have this id in the system that ran them."""

@@ -51,24 +51,26 @@ class Reader:
 
     async def _at(self, places: Iterable[str]) -> list[Execution]:
         """Return the executions at these places from an index that still exist."""
-        held = await self._store.get_all([self._keys.record(parse_place(place)) for place in places])
-        return [decode_record(entry.value) for entry in held if entry]
+        stored = await self._store.get_all([self._keys.record(parse_place(place)) for place in places])
+        return [decode_record(entry.value) for entry in stored if entry]
 
     async def find(self, external_id: str) -> list[Execution]:
         """Return the executions with this id in the system that ran them, newest first."""
         prefix = self._keys.external(external_id)
         entries = (await self._store.list(prefix, limit=_MOST)).entries
-        found = await self._at(entry.key[len(prefix) :] for entry in entries)
-        return [execution for execution in found if execution.reported == external_id]
+        executions = await self._at(entry.key[len(prefix) :] for entry in entries)
+        return [execution for execution in executions if execution.reported == external_id]
 
     async def query(self, query: Query, limit: int, after: Position | None) -> Slice:
         """Return the first `limit` executions that match and come after a position."""
-        found: list[Execution] = []
+        executions: list[Execution] = []
         async for execution in self._matching(query, limit, after):
-            found.append(execution)
-            if len(found) > limit:
+            executions.append(execution)
+            if len(executions) > limit:
                 break
-        return Slice(tuple(found[:limit]), encode_cursor(found[limit - 1]) if len(found) > limit else None)
+        return Slice(
+            tuple(executions[:limit]), encode_cursor(executions[limit - 1]) if len(executions) > limit else None
+        )
 
     async def count(self, query: Query) -> int:
         """Return the number of executions that match."""
@@ -92,16 +94,16 @@ class Reader:
 
     async def outputs(self, keys: Collection[Key]) -> dict[Key, Stretches]:
         """Return the stored output of each execution."""
-        held = await self._store.get_all([self._keys.output(key) for key in keys])
-        return {key: decode_output(entry.value) if entry else () for key, entry in zip(keys, held, strict=True)}
+        stored = await self._store.get_all([self._keys.output(key) for key in keys])
+        return {key: decode_output(entry.value) if entry else () for key, entry in zip(keys, stored, strict=True)}
 
     async def days(self, dates: Sequence[str]) -> list[DayCount]:
         """The counters of consecutive days."""
         before = self._keys.days + dates[0][:-1] + chr(ord(dates[0][-1]) - 1)  # sorts right before the first date
         page = await self._store.list(self._keys.days, after=before, limit=len(dates))
-        held = {entry.key[len(self._keys.days) :]: decode_day(entry.value) for entry in page.entries}
+        stored = {entry.key[len(self._keys.days) :]: decode_day(entry.value) for entry in page.entries}
         return [
-            DayCount(date, held[date].success, held[date].failed) if date in held else DayCount(date, 0, 0)
+            DayCount(date, stored[date].success, stored[date].failed) if date in stored else DayCount(date, 0, 0)
             for date in dates
         ]
 
@@ -126,15 +128,15 @@ class Reader:
         """Yield the first matching executions of a few jobs in order, at least one more than `limit`."""
 
         async def first(query: Query) -> list[Execution]:
-            found: list[Execution] = []
+            executions: list[Execution] = []
             # The job may have a run on the same node and in the same group as the last one listed.
             begin = None if after is None else msgspec.structs.replace(after, attempt=after.attempt + 1)
             async for execution in self._matching(query, limit, begin):
                 if after is None or newest_first(execution) > (-after.group, -after.attempt, after.node, after.job):
-                    found.append(execution)
-                    if len(found) > limit:
+                    executions.append(execution)
+                    if len(executions) > limit:
                         break
-            return found
+            return executions
 
         for execution in sorted(itertools.chain(*await asyncio.gather(*map(first, parts))), key=newest_first):
             yield execution

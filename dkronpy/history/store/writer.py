@@ -73,9 +73,9 @@ class StoreWriter:
     @classmethod
     async def take_over(cls, store: Store, keys: HistoryKeys, output_limit: int, landmark: str) -> StoreWriter:
         """Put a new mark in the store and return its writer. The first mark needs the key `landmark`, if given."""
-        held = await store.get(keys.writer)
-        guards = [Guard(keys.writer, held.revision if held else 0)]
-        if held is None and landmark:
+        stored = await store.get(keys.writer)
+        guards = [Guard(keys.writer, stored.revision if stored else 0)]
+        if stored is None and landmark:
             found = await store.get(landmark)
             if found is None:
                 raise Unavailable("the store is empty; restore it")
@@ -126,8 +126,8 @@ class StoreWriter:
 
     async def replace_output(self, key: Key, text: bytes, size: int) -> None:
         """Replace an output as `History.replace_output` does."""
-        held = await self._store.get(self._keys.output(key))
-        if held is None or size_of(decode_output(held.value)) != size:
+        stored = await self._store.get(self._keys.output(key))
+        if stored is None or size_of(decode_output(stored.value)) != size:
             return
         step = CommitDraft(self._keys)
         step.output(key, [(REPLACED + size, text)], absent=False)
@@ -208,8 +208,8 @@ class StoreWriter:
             first.setdefault((chunk.job, chunk.group, chunk.attempt, chunk.node), chunk.offset)
         outputs: dict[Key, Stretches] = {key: self._outputs[key] for key in first if key in self._outputs}
         unread = [key for key, offset in first.items() if key not in outputs and (sure or offset > 0)]
-        held = await self._store.get_all([self._keys.output(key) for key in unread])
-        outputs |= {key: decode_output(entry.value) if entry else () for key, entry in zip(unread, held, strict=True)}
+        stored = await self._store.get_all([self._keys.output(key) for key in unread])
+        outputs |= {key: decode_output(entry.value) if entry else () for key, entry in zip(unread, stored, strict=True)}
         for chunk in chunks:
             key = (chunk.job, chunk.group, chunk.attempt, chunk.node)
             step = CommitDraft(self._keys)
@@ -232,22 +232,22 @@ class StoreWriter:
 
     async def _day(self, date: str) -> DayRecord:
         if date not in self._days:
-            held = await self._store.get(self._keys.days + date)
-            self._days[date] = decode_day(held.value) if held else DayRecord()
+            stored = await self._store.get(self._keys.days + date)
+            self._days[date] = decode_day(stored.value) if stored else DayRecord()
         return self._days[date]
 
     async def _records(self, keys: Iterable[Key]) -> dict[Key, Execution]:
-        held = await self._store.get_all([self._keys.record(key) for key in keys])
-        found = [decode_record(entry.value) for entry in held if entry]
-        return {execution.key: execution for execution in found}
+        stored = await self._store.get_all([self._keys.record(key) for key in keys])
+        records = [decode_record(entry.value) for entry in stored if entry]
+        return {execution.key: execution for execution in records}
 
 
 async def list_all(store: Store, prefix: str, *, after: str = "") -> list[Entry]:
     """Return all entries under `prefix` whose keys come after `after`."""
-    found: list[Entry] = []
+    entries: list[Entry] = []
     more = True
     while more:
-        page = await store.list(prefix, after=found[-1].key if found else after, limit=_PAGE)
-        found += page.entries
+        page = await store.list(prefix, after=entries[-1].key if entries else after, limit=_PAGE)
+        entries += page.entries
         more = page.more
-    return found
+    return entries

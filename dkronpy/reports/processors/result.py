@@ -185,8 +185,8 @@ def _gap(size: int) -> bytes:
 
 def lines(text: str, longest: int) -> list[str]:
     """Return the lines of a text. Lines with more than `longest` characters are split."""
-    found = [line.removesuffix("\r") for line in text.removesuffix("\n").split("\n")]
-    return [line[start : start + longest] for line in found for start in range(0, max(len(line), 1), longest)]
+    lines = [line.removesuffix("\r") for line in text.removesuffix("\n").split("\n")]
+    return [line[start : start + longest] for line in lines for start in range(0, max(len(line), 1), longest)]
 
 
 # ---- Writes about one execution, for people.
@@ -243,11 +243,11 @@ def entry(processor: str, name: str, kind: type[T]) -> T:
         place = re.match(r"line [0-9]+", str(error))
         where = f"{path}, {place[0]}," if place else str(path)
         raise NotSent(f"{where} is not valid {path.suffix[1:]}: correct it on every server") from None
-    found: object = cast("dict[str, object]", content).get(name) if isinstance(content, dict) else None
-    if found is None:
+    entry: object = cast("dict[str, object]", content).get(name) if isinstance(content, dict) else None
+    if entry is None:
         raise NotSent(f"{path} has no entry {name!r}: add it on every server, or name another one in the job")
     try:
-        return msgspec.convert(_texts(found), kind, strict=False)
+        return msgspec.convert(_texts(entry), kind, strict=False)
     except ValueError as error:  # includes msgspec.ValidationError
         raise NotSent(f"{path}: {name}: {error}") from None
 

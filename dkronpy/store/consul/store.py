@@ -99,8 +99,8 @@ class ConsulStore(Store):
             break
         # Consul ignores a NUL at the end of the prefix, so it may return too many keys.
         first = max(bisect_right(pairs, _KEYS + after, key=_key), bisect_left(pairs, _KEYS + prefix, key=_key))
-        found = pairs[first : first + limit]
-        return Page(tuple(map(_entry, found)), head.modify_index, len(pairs) > first + limit)
+        page = pairs[first : first + limit]
+        return Page(tuple(map(_entry, page)), head.modify_index, len(pairs) > first + limit)
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         """Finishes even if the calling task is cancelled. Raises ValueError for a key that has no UTF-8 form (a lone
@@ -230,7 +230,7 @@ def _check(key: str, revision: int) -> Op:
 
 async def _revisions(machines: Machines, keys: Sequence[str]) -> dict[str, int]:
     """Return the keys' revisions; 0 for an absent key."""
-    found = dict.fromkeys(keys, 0)
+    revisions = dict.fromkeys(keys, 0)
     present = list(keys)
     while present:
         try:
@@ -239,8 +239,8 @@ async def _revisions(machines: Machines, keys: Sequence[str]) -> dict[str, int]:
             missing = {problem.op_index for problem in error.problems}
             present = [key for number, key in enumerate(present) if number not in missing]
         else:
-            return found | {pair.key[len(_KEYS) :]: pair.modify_index for pair in pairs}
-    return found
+            return revisions | {pair.key[len(_KEYS) :]: pair.modify_index for pair in pairs}
+    return revisions
 
 
 def _key(pair: Pair) -> str:

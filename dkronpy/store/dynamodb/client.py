@@ -267,9 +267,9 @@ class _Connections:
 
 def _files(access: StoreAccess) -> Sequence[Path]:
     """Return the files that may be renewed: those for TLS, and AWS's own unless the settings have an access key."""
-    found = [file for file in access.tls_files if file is not None]
+    files = [file for file in access.tls_files if file is not None]
     if not access.user:
         session = AioSession()
         names = (session.get_config_variable(name) for name in ("credentials_file", "config_file"))
-        found += [Path(name).expanduser() for name in names if name]
-    return found
+        files += [Path(name).expanduser() for name in names if name]
+    return files

@@ -53,8 +53,8 @@ class TableLog:
         newest = await self._table.newest()
         _check_whether_set_back(number(revision), number(newest))
         async for commits, _ in self._table.changes(max(number(revision), 1), number(newest)):
-            if found := [events for events in commits if events[0].revision > revision]:
-                return found
+            if newer := [events for events in commits if events[0].revision > revision]:
+                return newer
         return ()
 
     async def follow(self, revision: int) -> AsyncGenerator[Sequence[Commit], None]:

@@ -101,10 +101,10 @@ class Table:
         last one found."""
         last = min(last, first + _SLOTS - 1, first // RING * RING + RING - 1)  # a query can't cross the end of the ring
         keys = [slot(transaction)["k"]["B"] for transaction in (first, last)]
-        found = {item["k"]["B"]: item for item in await self._query("log", keys[0], keys[1], last - first + 1)}
+        items = {item["k"]["B"]: item for item in await self._query("log", keys[0], keys[1], last - first + 1)}
         commits: list[tuple[Event, ...]] = []
         for transaction in range(first, last + 1):
-            item = found.get(slot(transaction)["k"]["B"])
+            item = items.get(slot(transaction)["k"]["B"])
             holds = number(revision_of(item))
             if holds > transaction:
                 raise Compacted(f"transaction {transaction} is no longer kept")
@@ -131,22 +131,22 @@ class Table:
         return item["i"]["S"] == attempt.token
 
     async def _query(self, partition: str, first: bytes, last: bytes, limit: int) -> list[Item]:
-        found: list[Item] = []
+        items: list[Item] = []
         following: Item = {}
-        while len(found) < limit:
+        while len(items) < limit:
             answer = await self._read(
                 "query",
                 KeyConditionExpression="p = :p AND k BETWEEN :a AND :z",
                 ExpressionAttributeValues={":p": {"S": partition}, ":a": {"B": first}, ":z": {"B": last}},
                 ConsistentRead=True,
-                Limit=min(limit - len(found), _ITEMS),
+                Limit=min(limit - len(items), _ITEMS),
                 **following,
             )
-            found += answer["Items"]
+            items += answer["Items"]
             if "LastEvaluatedKey" not in answer:
                 break
             following = {"ExclusiveStartKey": answer["LastEvaluatedKey"]}
-        return found
+        return items
 
     async def _read(self, method: str, **arguments: Any) -> Any:
         """Send a read, repeatedly if that may help. Raises Unavailable."""

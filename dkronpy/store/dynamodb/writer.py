@@ -156,8 +156,8 @@ class TransactionQueue:
         if not reasons:
             self._newest = None
             return
-        head, found, contended = attempt.found(reasons)
-        for commit, conflict in batch.drop(found):
+        head, revisions, contended = attempt.found(reasons)
+        for commit, conflict in batch.drop(revisions):
             _fail([commit], conflict)
         if head is not None:
             self._newest = head
@@ -165,7 +165,7 @@ class TransactionQueue:
             self._newest = None
             self._why = "other transactions got in its way, or the table is throttled"
             await asyncio.sleep(_RETRY_FIRST * random.uniform(0.2, 1))
-        elif not found:
+        elif not revisions:
             raise Unavailable(f"a transaction was cancelled: {[reason.get('Message') for reason in reasons]}")
 
     def _succeed(self, batch: Batch, attempt: Attempt) -> None:

@@ -299,11 +299,11 @@ class _WriterThread(threading.Thread):
         return published
 
     def _revisions(self, keys: Iterable[str]) -> dict[str, int]:
-        found: dict[str, int] = {}
+        revisions: dict[str, int] = {}
         for chunk in _chunks([*keys]):
             marks = ",".join("?" * len(chunk))
-            found.update(self._db.execute(f"SELECT key, revision FROM kv WHERE key IN ({marks})", chunk).fetchall())
-        return found
+            revisions.update(self._db.execute(f"SELECT key, revision FROM kv WHERE key IN ({marks})", chunk).fetchall())
+        return revisions
 
     def _store(self, events: Collection[Event], newest: int) -> None:
         for chunk in _chunks([event for event in events if event.value is not None]):

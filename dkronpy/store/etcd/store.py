@@ -111,8 +111,8 @@ class EtcdStore(Store):
                     request, timeout=self._access.timeout, metadata=connection.metadata
                 ),
             )
-            found = [response.response_range.kvs for response in answer.responses]
-            return [_entry(kvs[0]) if kvs else None for kvs in found]
+            values = [response.response_range.kvs for response in answer.responses]
+            return [_entry(kvs[0]) if kvs else None for kvs in values]
 
         parts = await asyncio.gather(*map(read, range(0, len(keys), MAX_PARTS)))
         return [entry for part in parts for entry in part]
@@ -225,8 +225,8 @@ class EtcdStore(Store):
         revision = answer.header.revision
         self._seen = max(self._seen, revision)
         if not answer.succeeded:
-            found = [response.response_range.kvs for response in answer.responses]
-            revisions = [kvs[0].mod_revision if kvs else 0 for kvs in found]
+            values = [response.response_range.kvs for response in answer.responses]
+            revisions = [kvs[0].mod_revision if kvs else 0 for kvs in values]
             raise Conflict(
                 next(guard.key for guard, has in zip(guards, revisions, strict=True) if guard.revision != has)
             )
@@ -389,5 +389,5 @@ def _entry(found: rpc.KeyValue) -> Entry:
 
 
 def _event(event: rpc.Event) -> Event:
-    found = event.kv
-    return Event(found.key.decode(), found.value if event.type == rpc.Event.PUT else None, found.mod_revision)
+    pair = event.kv
+    return Event(pair.key.decode(), pair.value if event.type == rpc.Event.PUT else None, pair.mod_revision)

@@ -254,20 +254,20 @@ class Machines(Failover[Machine, Wire]):
     async def _named(self, sentinel: Machine) -> Machine:
         """Return the master that a Sentinel names. Log in only if the Sentinel demands it."""
         try:
-            found = await self._ask(sentinel, {})
+            master = await self._ask(sentinel, {})
         except (RedisError, CommandRejected) as error:
             if not message(error).startswith(("NOAUTH", "NOPERM")):
                 raise
             try:
-                found = await self._ask(sentinel, self._sentinel_login)
+                master = await self._ask(sentinel, self._sentinel_login)
             except (RedisError, CommandRejected) as refusal:
                 raise Unavailable(
                     f"the Sentinel rejects the login, {message(refusal)}: set backend-sentinel-password, and "
                     "backend-sentinel-username if it has users"
                 ) from refusal
-        if found is None:
+        if master is None:
             raise Unavailable(f"Sentinel knows no master named {sentinel.master}")
-        return Machine(found[0].decode(), int(found[1]), sentinel.tls)
+        return Machine(master[0].decode(), int(master[1]), sentinel.tls)
 
     async def _ask(self, sentinel: Machine, login: Mapping[str, Any]) -> Any:
         """Return the address of the master, or None. Raises RedisError, OSError, Unavailable, CommandRejected."""
@@ -339,8 +339,8 @@ def machine_at(text: str) -> Machine:
         raise ValueError(
             f"{text!r} is not an address of redis: add the master's name, as in {text.rstrip('/')}/mymaster"
         )
-    found, _ = split_machine(address, "redis", SENTINEL_PORT if sentinel else PORT)
-    host, _, port = found.rpartition(":")
+    machine, _ = split_machine(address, "redis", SENTINEL_PORT if sentinel else PORT)
+    host, _, port = machine.rpartition(":")
     return Machine(host.strip("[]"), int(port), scheme == "rediss", master)
 
 

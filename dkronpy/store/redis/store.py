@@ -180,10 +180,10 @@ class _Log:
 
     async def after(self, revision: int) -> Sequence[Commit]:
         newest = await self.read(_NEWEST)
-        found = await self.read(["XRANGE", CHANGES, f"({revision}-0", "+", "COUNT", _READ_AT_ONCE])
-        if not found and int(newest or 0) != revision:
+        entries = await self.read(["XRANGE", CHANGES, f"({revision}-0", "+", "COUNT", _READ_AT_ONCE])
+        if not entries and int(newest or 0) != revision:
             raise _gap(revision)
-        return _connected(found, revision)
+        return _connected(entries, revision)
 
     async def follow(self, revision: int) -> AsyncGenerator[Sequence[Commit]]:
         wire = await self.machines.second_connection()
@@ -194,8 +194,8 @@ class _Log:
             while True:
                 after = f"{revision}-0"
                 command: Command = ["XREAD", "COUNT", _READ_AT_ONCE, "BLOCK", block, "STREAMS", CHANGES, after]
-                found = await wire.call(*command, seconds=2 * self._seconds)
-                commits = _connected(found[0][1], revision) if found else []
+                entries = await wire.call(*command, seconds=2 * self._seconds)
+                commits = _connected(entries[0][1], revision) if entries else []
                 if commits:
                     revision = commits[-1][0].revision
                 yield commits

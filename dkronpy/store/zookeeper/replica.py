@@ -133,28 +133,28 @@ class Replica:
         that arrive through the log in the meantime replace what was read."""
         await self.catch_up()
         image = await self.image()
-        found: dict[str, Entry] = {}
+        entries: dict[str, Entry] = {}
         with self._listening() as arrived:
             while True:
                 keys, more = image.page(prefix, after, limit)
-                missing = [key for key in keys if key not in found]
+                missing = [key for key in keys if key not in entries]
                 if not missing:
-                    return Page(tuple(found[key] for key in keys), image.position, more)
+                    return Page(tuple(entries[key] for key in keys), image.position, more)
                 for key, data in zip(missing, await self._session.read(list(map(key_path, missing))), strict=True):
                     if data is not None:
-                        found[key] = _entry(key, data)
-                        image.learn(key, found[key].revision)
+                        entries[key] = _entry(key, data)
+                        image.learn(key, entries[key].revision)
                 await self.update()  # now the image is as new as what was read
                 if self._image is not image:
                     raise Unavailable("too much has changed in ZooKeeper while keys were listed")
                 changed = {event.key: event for commit in arrived for event in commit}
                 for key in missing:
-                    if key not in found and key not in changed:
+                    if key not in entries and key not in changed:
                         raise self.spoiled(f"{key} is missing")
                 for key, event in changed.items():
-                    found.pop(key, None)
+                    entries.pop(key, None)
                     if event.value is not None:
-                        found[key] = Entry(key, event.value, event.revision)
+                        entries[key] = Entry(key, event.value, event.revision)
 
     async def after(self, revision: int) -> Sequence[Commit]:
         """Implement `ChangeLog.after`."""
@@ -250,13 +250,13 @@ class Replica:
         firsts = sorted(map(int, names))
         start = max(bisect_right(firsts, revision + 1) - 1, 0)
         firsts = firsts[start : start + most]
-        found: list[tuple[int, bytes]] = []
+        batches: list[tuple[int, bytes]] = []
         for first, data in zip(firsts, await self._session.read(list(map(log_path, firsts))), strict=True):
             if data is None:  # it was trimmed, and all batches before it
-                found.clear()
+                batches.clear()
             else:
-                found.append((first, data))
-        return found
+                batches.append((first, data))
+        return batches
 
     def _publish(self, first: int, batch: Batch) -> None:
         self._last_applied = first

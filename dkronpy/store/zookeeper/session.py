@@ -105,11 +105,11 @@ class Session:
         """Return the data of these nodes, None for missing ones. Each node is read separately."""
         chunks = [paths[start : start + _CHUNK] for start in range(0, len(paths), _CHUNK)]
         answers = await self.ask(*(_MultiRead([zk.GetData(path, None) for path in chunk]) for chunk in chunks))
-        found = [data for answer in answers for data in answer]
-        for data in found:
+        values = [data for answer in answers for data in answer]
+        for data in values:
             if isinstance(data, exceptions.KazooException):
                 raise _translated(data)
-        return found
+        return values
 
     async def children(self, *paths: str) -> list[list[str]]:
         """Return the names of these nodes' children."""
@@ -281,19 +281,19 @@ class _MultiRead:
     @staticmethod
     def deserialize(buffer: bytes, offset: int) -> list[bytes | exceptions.KazooException | None]:
         """Return errors instead of raising them: kazoo would log them as its own faults."""
-        found: list[bytes | exceptions.KazooException | None] = []
+        results: list[bytes | exceptions.KazooException | None] = []
         while True:
             header, offset = zk.MultiHeader.deserialize(buffer, offset)
             if header.done:
-                return found
+                return results
             if header.type == -1:
                 [code] = zk.int_struct.unpack_from(buffer, offset)
                 offset += zk.int_struct.size
-                found.append(None if code == exceptions.NoNodeError.code else exceptions.EXCEPTIONS[code]())
+                results.append(None if code == exceptions.NoNodeError.code else exceptions.EXCEPTIONS[code]())
             else:
                 data, offset = zk.read_buffer(buffer, offset)
                 offset += zk.stat_struct.size
-                found.append(data or b"")
+                results.append(data or b"")
 
 
 def _translated(error: Exception) -> Exception:

@@ -188,20 +188,20 @@ class Image:
     def page(self, prefix: str, after: str, limit: int) -> tuple[list[str], bool]:
         """Return up to `limit` keys with `prefix` after the key `after`, and whether more follow."""
         start = max(bisect_left(self._names, prefix), bisect_right(self._names, after))
-        found = self._names[start : start + limit + 1]
-        keys = [key for key in found[:limit] if key.startswith(prefix)]
-        return keys, len(found) > limit and found[limit].startswith(prefix)
+        listed = self._names[start : start + limit + 1]
+        keys = [key for key in listed[:limit] if key.startswith(prefix)]
+        return keys, len(listed) > limit and listed[limit].startswith(prefix)
 
     def superfluous(self) -> list[int]:
         """Return the batches that the next transaction should delete, oldest first."""
-        found: list[int] = []
+        superfluous: list[int] = []
         count, size = len(self._log), self._bytes
         for first, length in self._log:
-            if (count < LOG_NODES and size < LOG_BYTES) or len(found) == _MAX_TRIMMED or first == self.tail:
+            if (count < LOG_NODES and size < LOG_BYTES) or len(superfluous) == _MAX_TRIMMED or first == self.tail:
                 break
-            found.append(first)
+            superfluous.append(first)
             count, size = count - 1, size - length
-        return found
+        return superfluous
 
     def after(self, trimmed: int) -> int:
         """Return the oldest batch once `trimmed` batches are deleted."""
@@ -281,8 +281,8 @@ class TransactionDraft:
         ]
 
     def _exists(self, key: str) -> bool:
-        found = self._after.get(key)
-        return key in self._image if found is None else found[1] is not None
+        value = self._after.get(key)
+        return key in self._image if value is None else value[1] is not None
 
 
 def _writes(
