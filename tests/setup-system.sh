@@ -1,6 +1,6 @@
 #!/bin/sh
 # Brings the programs that tests and benchmarks call, under .cache/system; does nothing where all are there already.
-# What can't be had is named at the end, and the others are brought all the same.
+# Each is started once. What can't be had or doesn't work is named at the end, and the others are brought all the same.
 set -eu
 cd "$(dirname "$0")/.."
 mkdir -p .cache/system
@@ -8,15 +8,11 @@ mkdir -p .cache/system
 [ "${1:-}" = locked ] || exec flock --close .cache/system/lock "$PWD/tests/setup-system.sh" locked
 exec >&2
 
-missing=
-for script in tests/setup/*.sh; do
-    "$script" || missing="$missing $script"
-done
+rm -rf .cache/system/failed
+export SETUP_TRY_ONCE=1 # also a script that several others need
+# All at once, because they mostly wait for downloads. Unlike `&`, xargs lets Ctrl-C end them.
+# shellcheck disable=SC2016 # for the inner shell
+missing=$(printf '%s\n' tests/setup/*.sh | xargs -P 0 -n 1 sh -c '"$0" >&2 || basename "$0" .sh' | sort | paste -sd ' ')
 [ -n "$missing" ] || exit 0
-# shellcheck disable=SC2086 # lists of names
-{
-    programs=$(basename -as .sh $missing | paste -sd ' ')
-    packages=$(sed -n "s/^packages=//p" $missing | tr -d "'" | paste -sd ' ')
-}
-printf 'setup-system: could not bring: %s. Why stands above. Try: apt-get install %s\n' "$programs" "$packages"
+echo "setup-system: could not bring: $missing. The reasons are above."
 exit 1

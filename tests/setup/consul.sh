@@ -4,16 +4,17 @@
 set -eu
 . tests/setup/lib
 
-have consul consul-lowest && exit
+current consul consul-lowest && exit
 
 # Builds Consul from the go.mod in the current folder.
 build() { # PROGRAM
     printf 'package main\n\nfunc main() {}\n' >main.go # Go installs by version only what replaces no dependencies
     GOFLAGS=-mod=mod go build -ldflags '-s -w' -o consul github.com/hashicorp/consul
+    ./consul version
     starter "$1" "exec $PWD/consul"
 }
 
-if [ "${1:-}" = build ]; then
+if [ "$step" = build ]; then
     parts=$PWD/tests/setup/consul
     cd "$root"
     rm -rf go.mod go.sum lowest
@@ -29,12 +30,13 @@ if [ "${1:-}" = build ]; then
     echo 'module github.com/hashicorp/go-discover' >discover/go.mod
     echo 'module github.com/tonnerre/golang-text' >text/go.mod
     build consul-lowest
+    seal
     exit
 fi
 
+tests/setup/go.sh
 mkdir -p "$root"
 exec 9>"$root/lock" # held until the build is over
 flock --nonblock 9 || exit 0
-tests/setup/go.sh
 say 'building Consul, in the background ...'
-PATH=$cache/bin:$PATH CGO_ENABLED=0 nice -n 19 "$0" build >"$root/log" 2>&1 </dev/null &
+CGO_ENABLED=0 nice -n 19 "$0" build >"$root/log" 2>&1 </dev/null &

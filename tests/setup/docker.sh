@@ -5,9 +5,23 @@ set -eu
 . tests/setup/lib
 packages='docker.io docker-registry busybox-static'
 
+bring() {
+    unpack
+    echo '{}' >"$root/daemon.json" # the settings of an installed engine may contradict the tests' options
+    starter dockerd "PATH=$root/usr/sbin:$root/usr/bin:\$PATH LD_LIBRARY_PATH=$(libraries) \
+exec $root/usr/sbin/dockerd --config-file=$root/daemon.json"
+    starters docker-registry
+    ln -sfn "$(unpacked busybox)" "$cache/busybox"
+}
+
+works() {
+    dockerd --version
+    docker-registry --version
+    "$cache/busybox" true
+    for helper in containerd runc; do
+        LD_LIBRARY_PATH=$(libraries) "$(unpacked $helper)" --version
+    done
+}
+
 [ "$(id -u)" -eq 0 ] || exit 0
-have dockerd docker-registry && [ -x "$cache/busybox" ] && exit
-unpack
-starter dockerd "PATH=$root/usr/sbin:$root/usr/bin:\$PATH LD_LIBRARY_PATH=$(libraries) exec $root/usr/sbin/dockerd"
-starters "$root" docker-registry
-ln -sfn "$root/bin/busybox" "$cache/busybox"
+provide dockerd docker-registry busybox

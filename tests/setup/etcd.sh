@@ -3,7 +3,6 @@
 set -eu
 . tests/setup/lib
 packages=etcd-server
+lowest=3.4
 
-have etcd && exit
-unpack
-starters "$root" etcd
+provide etcd

@@ -4,7 +4,13 @@ set -eu
 . tests/setup/lib
 packages=libfaketime
 
-library=libfaketimeMT.so.1
-[ ! -e "$cache/$library" ] || exit 0
-unpack
-ln -sfn "$(find "$root" -name "$library")" "$cache/$library"
+bring() {
+    unpack
+    ln -sfn "$(find "$root" -name "$1")" "$cache/$1"
+}
+
+works() {
+    LD_PRELOAD=$cache/$1 FAKETIME='2001-02-03 04:05:06' date +%F | grep 2001-02-03
+}
+
+provide libfaketimeMT.so.1

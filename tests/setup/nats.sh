@@ -3,7 +3,6 @@
 set -eu
 . tests/setup/lib
 packages=nats-server
+lowest=2.9
 
-have nats-server && exit
-unpack
-starters "$root" nats-server
+provide nats-server

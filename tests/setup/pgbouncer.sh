@@ -3,7 +3,10 @@
 set -eu
 . tests/setup/lib
 packages=pgbouncer
+lowest=1.18
 
-have pgbouncer && exit
-unpack
-starters "$root" pgbouncer
+works() {
+    unprivileged pgbouncer --version
+}
+
+provide pgbouncer

@@ -4,16 +4,15 @@ set -eu
 . tests/setup/lib
 packages='podman crun'
 
-[ "$(id -u)" -eq 0 ] || exit 0
-have podman-engine && exit
-unpack
-# What Podman starts gets no environment, so it finds its libraries by the cache that tests/support/docker.py mounts.
-{
-    cat /etc/ld.so.conf
-    libraries | tr : '\n'
-} >"$root/ld.so.conf"
-PATH=$PATH:/sbin ldconfig -X -C "$root/ld.so.cache" -f "$root/ld.so.conf"
-cat >"$root/containers.conf" <<END
+bring() {
+    unpack
+    # What Podman starts gets no environment, so it finds its libraries by the cache that tests/support/docker.py mounts.
+    {
+        cat /etc/ld.so.conf
+        libraries | tr : '\n'
+    } >"$root/ld.so.conf"
+    ldconfig -X -C "$root/ld.so.cache" -f "$root/ld.so.conf"
+    cat >"$root/containers.conf" <<END
 [engine]
 cgroup_manager = "cgroupfs"
 conmon_path = ["$root/usr/bin/conmon"]
@@ -23,6 +22,16 @@ runtime = "crun"
 [engine.runtimes]
 crun = ["$root/usr/bin/crun"]
 END
-mkdir -p "$root/.config"
-cp -r "$root/etc/containers" "$root/.config"
-starter podman-engine "HOME=$root CONTAINERS_CONF=$root/containers.conf exec $root/usr/bin/podman"
+    mkdir -p "$root/.config"
+    cp -r "$root/etc/containers" "$root/.config"
+    starter podman-engine "HOME=$root CONTAINERS_CONF=$root/containers.conf exec $root/usr/bin/podman"
+}
+
+works() {
+    for program in podman conmon crun; do
+        LD_LIBRARY_PATH=$(libraries) "$root/usr/bin/$program" --version
+    done
+}
+
+[ "$(id -u)" -eq 0 ] || exit 0
+provide podman-engine

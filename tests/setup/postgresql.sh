@@ -3,8 +3,12 @@
 set -eu
 . tests/setup/lib
 packages=postgresql
+lowest=12
 
-have postgres initdb && exit
-[ -d /usr/lib/postgresql ] && starters /usr/lib/postgresql postgres initdb && exit
-unpack
-starters "$root" postgres initdb
+works() {
+    postgres --version
+    unprivileged initdb --pgdata data --no-sync --auth=trust --locale=C
+}
+
+PATH=$PATH:$(printf '%s\n' /usr/lib/postgresql/*/bin | sort --version-sort | tail -n 1)
+provide postgres initdb

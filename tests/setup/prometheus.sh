@@ -3,7 +3,6 @@
 set -eu
 . tests/setup/lib
 packages=prometheus
+lowest=2.42
 
-have prometheus promtool && exit
-unpack
-starters "$root" prometheus promtool
+provide prometheus promtool

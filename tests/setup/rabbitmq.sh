@@ -4,7 +4,16 @@ set -eu
 . tests/setup/lib
 packages=rabbitmq-server
 
-brought rabbitmq && exit
-unpack
-cp tests/setup/rabbitmq/start "$root"
-starter rabbitmq "exec $root/start"
+bring() {
+    unpack
+    cp tests/setup/rabbitmq/start "$root"
+    starter rabbitmq "LD_LIBRARY_PATH=$(libraries) exec $root/start"
+}
+
+works() {
+    port=$(free_port)
+    touch rabbitmq.conf
+    listens "$port" rabbitmq "$PWD" "$port" "$(free_port)" "$(free_port)"
+}
+
+provide rabbitmq

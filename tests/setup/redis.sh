@@ -3,7 +3,6 @@
 set -eu
 . tests/setup/lib
 packages=redis-server
+lowest=6.2
 
-have redis-server && exit
-unpack
-starters "$root" redis-server
+provide redis-server

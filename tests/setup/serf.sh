@@ -3,7 +3,10 @@
 set -eu
 . tests/setup/lib
 packages=serf
+lowest=0.8.2 # as Debian's 0.9.4 calls itself
 
-have serf && exit
-unpack
-starters "$root" serf
+works() {
+    serf version
+}
+
+provide serf

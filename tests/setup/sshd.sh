@@ -3,7 +3,10 @@
 set -eu
 . tests/setup/lib
 packages=openssh-server
+lowest=9.2
 
-have sshd && exit
-unpack
-starters "$root" sshd
+works() {
+    sshd -V
+}
+
+provide sshd

@@ -3,7 +3,10 @@
 set -eu
 . tests/setup/lib
 packages=wrk
+lowest=4.1
 
-have wrk && exit
-unpack
-starters "$root" wrk
+works() {
+    wrk --version | grep '^wrk ' # its status is always 1
+}
+
+provide wrk

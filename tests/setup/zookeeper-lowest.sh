@@ -2,12 +2,14 @@
 # The lowest version of ZooKeeper that works, by Maven.
 set -eu
 . tests/setup/lib
+after=java
 
-have zookeeper-lowest && exit
-tests/setup/java.sh
-say 'bringing the lowest ZooKeeper ...'
-PATH=$cache/bin:$PATH
-rm -rf "$root"
-mvn -q -B -f "tests/setup/$name/pom.xml" dependency:copy-dependencies "-DoutputDirectory=$root"
-starter zookeeper-lowest \
-    "exec $(command -v java) \${JVMFLAGS:-} -cp '$root/*' org.apache.zookeeper.server.quorum.QuorumPeerMain"
+bring() {
+    bring_java_program "$1" "\${JVMFLAGS:-} org.apache.zookeeper.server.quorum.QuorumPeerMain"
+}
+
+works() {
+    zookeeper_listens "$1"
+}
+
+provide zookeeper-lowest

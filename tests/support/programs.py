@@ -11,40 +11,6 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 SYSTEM = ROOT / ".cache" / "system"
 
-PACKAGES = {
-    "axe.js": "npm",
-    "busybox": "busybox-static",
-    "chromium-headless-shell": "chromium-headless-shell",
-    "chromedriver": "chromium-driver",
-    "consul": "golang-go",
-    "consul-lowest": "golang-go",
-    "docker-registry": "docker-registry",
-    "dockerd": "docker.io",
-    "dynamodb-local": "maven default-jdk-headless",
-    "etcd": "etcd-server",
-    "ip": "iproute2",
-    "kafka": "maven default-jdk-headless",
-    "libfaketimeMT.so.1": "libfaketime",
-    "mariadbd": "mariadb-server-core",
-    "mongodb-server": "maven default-jdk-headless",
-    "nats-server": "nats-server",
-    "oidc-provider": "npm",
-    "pgbouncer": "pgbouncer",
-    "podman-engine": "podman",
-    "postgres": "postgresql",
-    "postgres-12": "maven default-jdk-headless",
-    "prometheus": "prometheus",
-    "promtool": "prometheus",
-    "rabbitmq": "rabbitmq-server",
-    "redis-lowest": "python3-pip",
-    "redis-server": "redis-server",
-    "serf": "serf",
-    "sshd": "openssh-server",
-    "zookeeper-lowest": "maven default-jdk-headless",
-    "zookeeper-server": "libzookeeper-java default-jdk-headless",
-}
-"""Each program, and the Debian packages with which `tests/setup-system.sh` installs or builds it."""
-
 BY_PARAMETER = {
     "consul": "consul",
     "dynamodb": "dynamodb-local",
@@ -80,12 +46,19 @@ def needed(item: pytest.Item) -> list[str]:
 
 
 def check(item: pytest.Item) -> None:
-    """Skip the test if a program that it needs is missing. In CI that is a failure."""
-    missing = [name for name in needed(item) if not (shutil.which(name) or (SYSTEM / name).is_file())]
-    if not missing:
+    """Skip the test if a program that it needs is missing or doesn't work. In CI that is a failure."""
+    message = "; ".join(filter(None, map(_problem, needed(item))))
+    if not message:
         return
-    packages = " ".join(sorted({PACKAGES[name] for name in missing}))
-    message = f"needs {', '.join(missing)}: run tests/setup-system.sh, or install {packages}"
     if os.environ.get("CI"):
         pytest.fail(message, pytrace=False)
     pytest.skip(message)
+
+
+def _problem(program: str) -> str | None:
+    log = SYSTEM / "failed" / program
+    if log.exists():  # a program of this name on PATH is one that the setup has rejected
+        return f"needs {program}, which tests/setup-system.sh could not get to work: see {log.resolve()}"
+    if shutil.which(program) or (SYSTEM / program).is_file():
+        return None
+    return f"needs {program}: run tests/setup-system.sh"
