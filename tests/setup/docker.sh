@@ -7,6 +7,7 @@ packages='docker.io docker-registry busybox-static'
 
 bring() {
     unpack
+    cache_libraries
     echo '{}' >"$root/daemon.json" # the settings of an installed engine may contradict the tests' options
     starter dockerd "PATH=$root/usr/sbin:$root/usr/bin:\$PATH LD_LIBRARY_PATH=$(libraries) \
 exec $root/usr/sbin/dockerd --config-file=$root/daemon.json"

@@ -6,12 +6,7 @@ packages='podman crun'
 
 bring() {
     unpack
-    # What Podman starts gets no environment, so it finds its libraries by the cache that tests/support/docker.py mounts.
-    {
-        cat /etc/ld.so.conf
-        libraries | tr : '\n'
-    } >"$root/ld.so.conf"
-    ldconfig -X -C "$root/ld.so.cache" -f "$root/ld.so.conf"
+    cache_libraries
     cat >"$root/containers.conf" <<END
 [engine]
 cgroup_manager = "cgroupfs"
