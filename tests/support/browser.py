@@ -48,6 +48,18 @@ look();
 """
 
 
+class _ModestDriver(Service):
+    """Starts the browser with a low priority, so that the clusters of other tests keep their pace. As root, Chromium
+    would raise its priority above theirs."""
+
+    def __init__(self) -> None:
+        super().__init__(_program("nice"), port=free_port())
+
+    def command_line_args(self) -> list[str]:
+        unprivileged = ["setpriv", "--bounding-set=-sys_nice"] if os.geteuid() == 0 else []
+        return ["-n5", *unprivileged, _program("chromedriver"), *super().command_line_args()]
+
+
 class Browser:
     """One browser window. Close it with `close`."""
 
@@ -66,7 +78,7 @@ class Browser:
             options.add_argument(argument)
         options.set_capability("goog:loggingPrefs", {"browser": "ALL", "performance": "ALL"})
         options.add_experimental_option("perfLoggingPrefs", {"enablePage": False})
-        self.driver = webdriver.Chrome(options=options, service=Service(_program("chromedriver"), port=free_port()))
+        self.driver = webdriver.Chrome(options=options, service=_ModestDriver())
         self.driver.set_page_load_timeout(90)
         self.driver.set_script_timeout(90)
         self.size(*WIDE)

@@ -10,7 +10,6 @@ import urllib.error
 import urllib.request
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import pairwise
 from pathlib import Path
@@ -22,7 +21,7 @@ from tests.support import forked
 from tests.support.etcd import Etcd
 from tests.support.machine import Machine
 from tests.support.network import Network
-from tests.support.processes import HOST, SECOND, free_port, runners, until
+from tests.support.processes import HOST, SECOND, free_port, sweep, until
 from tests.support.servers import StoreServer
 from tests.support.wall_clock import RIGHT, WallClock
 
@@ -102,9 +101,7 @@ class ClusterNode:
         if self.alive:
             self.signal(signal.SIGCONT)
         self.kill()
-        for runner in runners(self.folder / "data" / "spool"):
-            with suppress(ProcessLookupError):
-                os.kill(runner, signal.SIGKILL)
+        sweep(self.folder / "data" / "spool")
 
     def call(self, method: str, path: str, body: object = None, timeout: float = 30) -> Any:
         """Send a request. Repeat a write if the server says that nothing was written and when to retry, which happens

@@ -206,26 +206,13 @@ class Agent:
 
     def runs(self) -> list[int]:
         """Return the process ids of all runs."""
-        try:
-            spool = (self.spool / "id").read_bytes().strip()
-        except FileNotFoundError:
-            return []
-        mark = b"DKRON_RUN=%b-" % spool
-        return [pid for pid, words in read_all("environ") if any(word.startswith(mark) for word in words)]
+        return runs(self.spool)
 
     def clean_up(self) -> None:
         """Kill the agent, its runner and all runs."""
         if self.alive:
             self.kill()
-
-        def swept() -> bool:
-            found = runners(self.spool) + self.runs()
-            for pid in found:
-                with suppress(ProcessLookupError):
-                    os.kill(pid, signal.SIGKILL)
-            return not found
-
-        until(swept, 30, "every process is gone")
+        sweep(self.spool)
 
     def logged(self) -> str:
         """Return the end of the logs of the agent and its runner."""
@@ -364,6 +351,28 @@ def runners(spool: Path) -> list[int]:
     """Return the process ids of the runners of this spool."""
     command = f"dkronpy.runner --spool {spool.absolute()}".encode()
     return [pid for pid, words in read_all("cmdline") if command in b" ".join(words)]
+
+
+def runs(spool: Path) -> list[int]:
+    """Return the process ids of the runs of this spool."""
+    try:
+        mark = b"DKRON_RUN=%b-" % (spool / "id").read_bytes().strip()
+    except FileNotFoundError:
+        return []
+    return [pid for pid, words in read_all("environ") if any(word.startswith(mark) for word in words)]
+
+
+def sweep(spool: Path) -> None:
+    """Kill the runners and the runs of this spool."""
+
+    def swept() -> bool:
+        left = runners(spool) + runs(spool)
+        for pid in left:
+            with suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+        return not left
+
+    until(swept, 30, "every process is gone")
 
 
 def _path(execution: Any) -> str:
