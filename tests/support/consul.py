@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import fcntl
 import json
-import shutil
 import ssl
 import sys
 import time
@@ -30,13 +29,14 @@ PROGRAMS: Final = ("consul", "consul-lowest")
 
 def wait_built(program: str) -> None:
     """Wait for the build of one of the programs. Raises AssertionError if it failed."""
-    if shutil.which(program) is not None or not (_BUILD / "lock").exists():
+    starter = _BUILD.parent / "bin" / program  # not any program of this name on PATH, which may not work
+    if starter.exists() or not (_BUILD / "lock").exists():
         return
     sys.stderr.write(f"\nwaiting for {program}, which is being built ...\n")
-    while shutil.which(program) is None and _building():
+    while not starter.exists() and _building():
         time.sleep(0.5)
     log = (_BUILD / "log").read_text()
-    assert shutil.which(program), f"{program} could not be built: {log[-2000:]}"
+    assert starter.exists(), f"{program} could not be built: {log[-2000:]}"
 
 
 def _building() -> bool:

@@ -50,7 +50,12 @@ class Engine(Server):
 
     def command(self) -> Sequence[str]:
         spaces = ["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
-        return ["unshare", *spaces, "sh", "-c", f"ip link set lo up\n{self.script()}\nwait"]
+        prepare = f"""
+            ip link set lo up
+            mount --bind {(SYSTEM / self.label / "ld.so.cache").resolve()} /etc/ld.so.cache
+            # or Docker's engine would use a containerd that runs on the machine
+            mount -t tmpfs none /run"""
+        return ["unshare", *spaces, "sh", "-c", f"{prepare}\n{self.script()}\nwait"]
 
     @abstractmethod
     def script(self) -> str:
@@ -128,8 +133,6 @@ class Podman(Engine):
     def script(self) -> str:
         places = f"--root={self.folder}/data --runroot={self.folder}/run"
         return f"""
-            mount --bind {(SYSTEM / "podman" / "ld.so.cache").resolve()} /etc/ld.so.cache
-            mount -t tmpfs none /run
             # crun rejects a mix of both versions of cgroups
             ! mountpoint -q /sys/fs/cgroup/unified || umount /sys/fs/cgroup/unified
             podman-engine {places} --storage-driver=vfs system service --time=0 {self.url} &"""
