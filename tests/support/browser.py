@@ -16,7 +16,6 @@ from selenium.common.exceptions import (
     ElementClickInterceptedException,
     ElementNotInteractableException,
     StaleElementReferenceException,
-    WebDriverException,
 )
 from selenium.webdriver.chrome.service import Service
 from selenium.webdriver.common.action_chains import ActionChains
@@ -29,7 +28,6 @@ from tests.support.processes import free_port, until
 AXE = ROOT / ".cache" / "system" / "axe.js"
 T = TypeVar("T")
 
-_NETWORK_CHANGED = "net::ERR_NETWORK_CHANGED"
 WIDE, PHONE = (1360, 900), (390, 844)
 
 _FIND = """
@@ -49,15 +47,15 @@ look();
 
 
 class _ModestDriver(Service):
-    """Starts the browser with a low priority, so that the clusters of other tests keep their pace. As root, Chromium
-    would raise its priority above theirs."""
+    """Starts the browser with the priority of all other tests. As root, Chromium would raise its own, and starve their
+    clusters."""
 
     def __init__(self) -> None:
-        super().__init__(_program("nice"), port=free_port())
+        super().__init__(_program("setpriv"), port=free_port())
 
     def command_line_args(self) -> list[str]:
-        unprivileged = ["setpriv", "--bounding-set=-sys_nice"] if os.geteuid() == 0 else []
-        return ["-n5", *unprivileged, _program("chromedriver"), *super().command_line_args()]
+        unprivileged = ["--bounding-set=-sys_nice"] if os.geteuid() == 0 else []
+        return [*unprivileged, _program("chromedriver"), *super().command_line_args()]
 
 
 class Browser:
@@ -84,7 +82,6 @@ class Browser:
         self.size(*WIDE)
         self._messages: list[str] = []
         self._requests: list[str] = []
-        self._interrupted = False
 
     def close(self) -> None:
         self.driver.quit()
@@ -106,21 +103,7 @@ class Browser:
         """Load a page, or change the view if only the part after the `#` differs. The pointer moves to a corner, so
         that no element is shown as hovered."""
         self.command("Input.dispatchMouseEvent", {"type": "mouseMoved", "x": 0, "y": 0})
-        self._read()
-        self._load(lambda: self.driver.get(url))
-        while self._interrupted:
-            self._load(self.driver.refresh)
-
-    def _load(self, load: Callable[[], None]) -> None:
-        """Note whether Chromium cancelled requests because another test created or removed a network."""
-        self._interrupted = False
-        try:
-            load()
-        except WebDriverException as error:
-            if _NETWORK_CHANGED not in str(error):
-                raise
-            self._interrupted = True
-        self._read()
+        self.driver.get(url)
 
     def command(self, name: str, parameters: dict[str, Any]) -> Any:
         return self.driver.execute_cdp_cmd(name, parameters)
@@ -238,11 +221,7 @@ class Browser:
 
     def _read(self) -> None:
         entries: list[dict[str, Any]] = self.driver.get_log("browser")
-        for message in [e["message"] for e in entries if e["level"] in ("WARNING", "SEVERE")]:
-            if _NETWORK_CHANGED in message:
-                self._interrupted = True
-            else:
-                self._messages.append(message)
+        self._messages += [entry["message"] for entry in entries if entry["level"] in ("WARNING", "SEVERE")]
         for entry in self.driver.get_log("performance"):
             message = json.loads(entry["message"])["message"]
             if message["method"] == "Network.requestWillBeSent":

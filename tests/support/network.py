@@ -63,8 +63,15 @@ class Network:
         _ip(_SWITCH, "link set bridge up")
         _run(*f"ip link add dkron-host type veth peer name host netns {_SWITCH}".split())
         _ip(_SWITCH, "link set host master bridge up")
-        _run(*f"ip addr add {self.address}/24 dev dkron-host".split())
-        _run(*["ip", "link", "set", "dkron-host", "up"])
+        # Routes instead of an address: whenever this machine's addresses change, Chromium cancels the requests of other
+        # tests.
+        for command in (
+            "link set dkron-host addrgenmode none",
+            "link set dkron-host up",
+            f"route add local {self.address} dev dkron-host",
+            f"route add {_SUBNET}.0/24 dev dkron-host src {self.address}",
+        ):
+            _run("ip", *command.split())
 
     def add(self, name: str) -> str:
         """Create a node's namespace and return its address."""

@@ -182,7 +182,9 @@ def test_output_opens_at_its_end(dashboard: Dashboard) -> None:
 
 def test_live_output_is_followed_until_the_reader_scrolls(dashboard: Dashboard) -> None:
     browser = dashboard.browser
-    command = "i=0; while true; do i=$((i+1)); echo line $i; [ $((i % 50)) = 0 ] && sleep 0.05; done"
+    command = (
+        "i=5000; seq -f 'line %g' $i; while :; do i=$((i+1)); echo line $i; [ $((i % 50)) = 0 ] && sleep 0.2; done"
+    )
     dashboard.job("fast", command, schedule="@manually", tags=ONE_NODE)
     run = dashboard.run("fast")
     dashboard.open(f"/jobs/fast/executions/{run}")

@@ -30,25 +30,27 @@ def test_the_next_leader_only_repeats_reports_that_may_be_missing(make_cluster: 
         def reported() -> Counter[str]:
             return Counter(request.text for request in hook.requests)
 
-        for name in ("s1", "s2"):
-            (go / name).touch()
-            until(lambda name=name: name in reported(), 60, f"the execution on {name} is reported")
+        # The commit of the second result also records that the first was reported, if the leader knows that by then.
+        (go / "s1").touch()
+        until(lambda: metric(cluster, 'dkron_reports_total{outcome="delivered"') == 1, 60, "s1's report is delivered")
+        (go / "s2").touch()
+        until(lambda: "s2" in reported(), 60, "the execution on s2 is reported")
         cluster.wait_for_leader().kill()
         cluster.wait_for_leader()
         (go / "s3").touch()
         cluster.start()
         until(lambda: "s3" in reported(), 60, "the execution on s3 is reported")
-        until(lambda: runs_in_store(cluster) == 0, 60, "the run has left the store")
+        until(lambda: metric(cluster, "dkron_groups_in_store") == 0, 60, "the run has left the store")
     found = reported()
     assert (found["s1"], found["s3"]) == (1, 1)
     assert found["s2"] <= 2, "the leader may not have recorded it"
 
 
-def runs_in_store(cluster: Cluster) -> float:
-    """Return the leader's metric; -1 if there is no leader."""
+def metric(cluster: Cluster, start: str) -> float:
+    """Return the leader's metric whose line starts like this; -1 if there is none, or no leader."""
     leader = cluster.leader()
     if leader is None:
         return -1
     with urllib.request.urlopen(f"http://{leader.host}:{leader.port}/metrics", timeout=30) as answer:
-        found = re.search(r"^dkron_groups_in_store (\S+)", answer.read().decode(), re.MULTILINE)
+        found = re.search(rf"^{re.escape(start)}\S* (\S+)", answer.read().decode(), re.MULTILINE)
     return -1 if found is None else float(found[1])
