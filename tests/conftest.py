@@ -16,6 +16,7 @@ import pytest
 from dkronpy.model import executors
 from tests.support import consul, programs
 from tests.support.machine import MEMORY
+from tests.support.reuse import ONLY_FULL
 
 FULL = bool(os.environ.get("DKRONPY_FULL"))
 
@@ -111,7 +112,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         programs.mark(item)
         if not FULL and item.get_closest_marker("full"):
-            item.add_marker(pytest.mark.skip(reason="runs only with ./test --full"))
+            item.add_marker(pytest.mark.skip(reason=ONLY_FULL))
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:
