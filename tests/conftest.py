@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import gc
 import os
 import signal
@@ -67,6 +68,13 @@ def known_executors() -> Generator[None]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(executors, "_installed", executors._installed.copy())
         patch.setattr(executors, "_shared", executors._shared.copy())
+        yield
+
+
+@pytest.fixture(autouse=True)
+def working_directory() -> Generator[None]:
+    """Return to the working directory after each test. Code that starts a job's process leaves it at `/`."""
+    with contextlib.chdir("."):
         yield
 
 
