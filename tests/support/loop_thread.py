@@ -32,6 +32,10 @@ class LoopThread:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
+        # A server that stops misses the connections that it is just accepting.
+        for transport in list(self._loop._transports.values()):
+            transport.abort()
+        await asyncio.sleep(0)  # closes their sockets
 
 
 @contextmanager
