@@ -169,6 +169,15 @@ OLDEST: Final = (6, 2)
 _UNBOUNDED: Final[Mapping[str, Any]] = {"socket_timeout": None, "socket_connect_timeout": None}
 
 
+class _TlsConnection(SSLConnection):
+    """Closes at once. An orderly end of TLS keeps the socket open until the server answers, for up to 30 s."""
+
+    async def disconnect(self, *arguments: Any, **options: Any) -> None:
+        if self._writer is not None:
+            self._writer.transport.abort()
+        await super().disconnect(*arguments, **options)
+
+
 class Machines(Failover[Machine, Wire]):
     """Connects to the master among `machines`, with or without TLS. Connecting takes at most the timeout, half of that
     if there are several machines."""
@@ -278,7 +287,7 @@ class Machines(Failover[Machine, Wire]):
             await wire.close()
 
     async def _open(self, machine: Machine, login: Mapping[str, Any]) -> Wire:
-        kind = SSLConnection if self._tls is not None else Connection
+        kind = _TlsConnection if self._tls is not None else Connection
         # This module sets its own time limits. redis-py must not retry: it would repeat a commit that Redis may have
         # carried out.
         connection = kind(host=machine.host, port=machine.port, protocol=2, **_UNBOUNDED, **login)

@@ -8,6 +8,7 @@ import re
 import ssl
 from typing import TYPE_CHECKING, Any
 
+import psutil
 import pytest
 
 from dkronpy.agent.stores import make_store
@@ -261,6 +262,15 @@ class TestTls:
             await follower.reach(revision)
             await follower.stop()
         assert "giving up the connection" not in caplog.text
+
+    async def test_closing_leaves_no_connection_to_a_silent_server(self, redis: Redis, tmp_path: Path) -> None:
+        before = psutil.Process().num_fds()
+        try:
+            async with opened(RedisStore(access(redis, tmp_path))):
+                redis.pause()
+            assert psutil.Process().num_fds() <= before
+        finally:
+            redis.resume()
 
     async def test_names_a_missing_file(self, tmp_path: Path) -> None:
         with pytest.raises(Unavailable, match=r"can't use a file for TLS with redis \(.*none\.pem\)"):
