@@ -338,7 +338,8 @@ def test_a_killed_recorder_is_reported(server: Records, home: Path, tmp_path: Pa
 
 def test_a_full_disk_costs_only_output(server: Records, home: Path, tmp_path: Path) -> None:
     with mounted(tmp_path, 1) as disk:
-        line = f"echo start; cat /dev/zero > {disk}/rest; head -c 200000 /dev/zero; exit 6"
+        recorded = f"until grep -rqsx start {disk}; do sleep 0.02; done"
+        line = f"echo start; {recorded}; cat /dev/zero > {disk}/rest; head -c 200000 /dev/zero; exit 6"
         done = shell(server, line, env={"XDG_STATE_HOME": str(disk)})
         assert (done.returncode, len(done.stdout)) == (6, 200_006)
         report = server.ended("job")
