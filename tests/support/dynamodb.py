@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import atexit
 import json
-import os
 import shutil
 import tempfile
 import urllib.error
@@ -15,6 +14,7 @@ from typing import Any
 
 from dkronpy.store.contract import StoreAccess
 from dkronpy.store.dynamodb.store import DynamoDbStore
+from tests.support.machine import MEMORY
 from tests.support.processes import HOST
 from tests.support.servers import CALM, StoreServer
 
@@ -32,7 +32,7 @@ class DynamoDb(StoreServer):
 
     def __init__(self, folder: Path, *options: str, host: str = HOST) -> None:
         super().__init__(folder, *options, host=host)
-        self._data = tempfile.mkdtemp(dir="/dev/shm" if os.path.isdir("/dev/shm") else None)
+        self._data = tempfile.mkdtemp(dir=MEMORY)
         atexit.register(shutil.rmtree, self._data)
 
     def command(self) -> Sequence[str]:

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 
 
 def _roomy(folder: str) -> bool:
-    """Whether a folder has room for the files of all tests, and lets them run programs from it."""
+    """Whether a folder has room for the files of all tests, and lets them run programs from there."""
     if not os.access(folder, os.W_OK):
         return False
     system = os.statvfs(folder)

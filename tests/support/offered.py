@@ -8,21 +8,19 @@ from __future__ import annotations
 import inspect
 import sys
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
-
-import yaml
 
 import dkronpy.client
 from dkronpy.cli.commands import build_parser
 from dkronpy.cli.completion_scripts import grammar
 from dkronpy.config.settings import KEYS
+from tests.support.operations import specification
 
 _METHODS = {"get", "post", "put", "patch", "delete"}
 
 
 def offered() -> Iterator[str]:
-    yield from _api(yaml.safe_load((Path(__file__).parents[2] / "openapi.yaml").read_text()))
+    yield from _api(specification())
     for node in grammar(build_parser()):
         command = " ".join(("dkron", *node.path))
         yield command

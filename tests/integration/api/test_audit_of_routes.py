@@ -6,10 +6,8 @@ import hashlib
 from pathlib import Path
 from typing import Any
 
-import yaml
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.api.openapi import document
 from dkronpy.catalog.keys import encode
 from dkronpy.config import Scope, Token
 from dkronpy.model.execution import Execution, State
@@ -17,6 +15,7 @@ from dkronpy.model.records import Cursor
 from dkronpy.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, job, recorded
 from tests.support.api_node import NODE, ApiNode, FakeKeyring, api_node
+from tests.support.operations import specification
 
 SECRETS_HANDED_OUT = {"keyring", "pingUrl"}
 """Operations that change nothing but return a secret."""
@@ -91,7 +90,7 @@ STEPS: list[tuple[str, str, str, Any, tuple[str, str, str]]] = [
 
 def test_every_route_that_writes_is_tried() -> None:
     """A new one needs a step above, or a reason why it leaves no act."""
-    paths = yaml.safe_load(document().read_bytes())["paths"]
+    paths = specification()["paths"]
     writing = {
         operation["operationId"]
         for item in paths.values()

@@ -9,20 +9,19 @@ from runpy import run_path
 from typing import Any
 
 import pytest
-import yaml
 from aiohttp import web
 from openapi_spec_validator import validate
 
 from dkronpy.api.access import need_of
-from dkronpy.api.openapi import document
 from tests.support.api_node import api_node
+from tests.support.operations import specification
 
 METHODS = {"get", "put", "post", "patch", "delete"}
 
 
 @pytest.fixture(scope="module")
 def spec() -> dict[str, Any]:
-    return yaml.safe_load(document().read_bytes())
+    return specification()
 
 
 def test_the_document_is_valid(spec: dict[str, Any]) -> None:
