@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 import grpc
 from aetcd import rpc
 
-from dkronpy.store.connections import Failover, Failure, connect_timeout
+from dkronpy.store.connections import Failover, Failure, connect_timeout, split_machines
 from dkronpy.store.contract import StoreError, Unavailable
 from dkronpy.tasks import uncancelled
 from dkronpy.tls.grpc import channel_credentials
@@ -24,6 +25,8 @@ if TYPE_CHECKING:
 log = logging.getLogger(__name__)
 
 PORT: Final = 2379
+SOCKET: Final = "unix:/"
+"""How the address of a Unix socket begins."""
 _LATE: Final = 5.0
 """Seconds by which grpc may miss the time limit of a call. It is usually a few milliseconds late."""
 
@@ -54,6 +57,16 @@ _REJECTED: Final = frozenset(
         rpc.StatusCode.UNIMPLEMENTED,
     }
 )
+
+
+def addresses(access: StoreAccess) -> tuple[list[str], bool]:
+    """Do what `split_machines` does. Unix sockets come first, unchanged."""
+    sockets = [machine for machine in access.machines if machine.startswith(SOCKET)]
+    hosts = [machine for machine in access.machines if machine not in sockets]
+    if sockets and not hosts:
+        return sockets, False
+    hosts, tls = split_machines(replace(access, machines=hosts), "etcd", PORT)
+    return sockets + hosts, tls
 
 
 def failure(error: rpc.AioRpcError) -> Failure:
@@ -173,13 +186,13 @@ class Connection:
 
 
 class Machines(Failover[str, Connection]):
-    """Connects to the members at `addresses`, with or without TLS. A call may take up to `access.timeout` seconds."""
+    """Connects to the members at `machines`, with or without TLS. A call may take up to `access.timeout` seconds."""
 
-    def __init__(self, addresses: Sequence[str], access: StoreAccess, *, tls: bool) -> None:
-        super().__init__("etcd", addresses)
+    def __init__(self, machines: Sequence[str], access: StoreAccess, *, tls: bool) -> None:
+        super().__init__("etcd", machines)
         self._tls = tls
         self._access = access
-        self._connect_timeout = connect_timeout(access.timeout, len(addresses))
+        self._connect_timeout = connect_timeout(access.timeout, len(machines))
         self.connections: set[Connection] = set()
         """Connections that may still be open."""
 
@@ -191,7 +204,7 @@ class Machines(Failover[str, Connection]):
 
     async def _connect(self, machine: str) -> Connection:
         """Connect, and check that the member can answer a read that needs a majority of the members."""
-        if self._tls:
+        if self._tls and not machine.startswith(SOCKET):
             renewed = await asyncio.to_thread(credentials, self._access)
             channel = rpc.secure_channel(machine, renewed, options=_OPTIONS)
         else:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from aetcd import rpc
 
-from dkronpy.store.connections import CommitTasks, Failure, Retry, split_machines
+from dkronpy.store.connections import CommitTasks, Failure, Retry
 from dkronpy.store.contract import (
     MAX_PARTS,
     Compacted,
@@ -30,7 +30,7 @@ from dkronpy.store.contract import (
     Unavailable,
     check_size,
 )
-from dkronpy.store.etcd.machines import PORT, TOO_MANY, Connection, Machines, calling, failure, message
+from dkronpy.store.etcd.machines import TOO_MANY, Connection, Machines, addresses, calling, failure, message
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
@@ -50,7 +50,8 @@ CHECKING = 2.0
 
 
 class EtcdStore(Store):
-    """Connects to the etcd cluster whose members are `machines`: `host:port`, or `https://host:port` for TLS.
+    """Connects to the etcd cluster whose members are `machines`: `host:port`, `https://host:port` for TLS, or
+    `unix:/path` for a Unix socket, which never uses TLS.
 
     If a member fails, the store uses the next one. Each try of a call takes at most about `timeout` seconds, and a
     commit is retried only if nothing was written. A watch that can't resume for `patience` seconds ends with
@@ -59,7 +60,7 @@ class EtcdStore(Store):
 
     def __init__(self, access: StoreAccess) -> None:
         """Raises ValueError for an invalid address."""
-        self._addresses, self._tls = split_machines(access, "etcd", PORT)
+        self._addresses, self._tls = addresses(access)
         if access.password and not access.user:
             raise ValueError("etcd needs a user for the password: add backend-username")
         self._access = access

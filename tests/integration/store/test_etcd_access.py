@@ -46,6 +46,17 @@ async def test_an_unreachable_server() -> None:
         await EtcdStore(StoreAccess([first, f"http://{second}/"])).open()
 
 
+async def test_a_unix_socket(tmp_path: Path) -> None:
+    urls = "--listen-client-urls"
+    etcd = Etcd(tmp_path)
+    command = list(etcd.command())
+    command[command.index(urls) + 1] += ",unix://client:0"  # in its working directory
+    etcd.command = lambda: ["env", "-C", str(tmp_path), *command]
+    with etcd:
+        async with opened(etcd.store(f"unix:{tmp_path}/client:0")) as store:
+            assert await store.commit([], [Put("k", b"")]) == etcd.revision()
+
+
 async def test_rejects_an_old_version(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with Etcd(tmp_path) as etcd:
         monkeypatch.setattr("dkronpy.store.etcd.store.OLDEST", (4, 0))
