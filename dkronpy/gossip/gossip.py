@@ -201,6 +201,11 @@ class Gossip:
         except TagsError as error:
             raise GossipError(str(error)) from error
 
+    def force_leave(self, name: str) -> None:
+        """Make a failed member count as left on all nodes, also on those that know it while this one doesn't. A member
+        that is alive stays, and a node of that name can join again."""
+        self._driver.do(lambda: self._serf.force_leave(name))
+
     def stats(self) -> dict[str, str]:
         """Return serf's statistics, all as text."""
         return self._serf.stats()

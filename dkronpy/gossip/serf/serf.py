@@ -157,6 +157,12 @@ class Serf:
         self._intents.add(encode_serf(leave), done=gone)
         self._swim.outlet.wake()
 
+    def force_leave(self, name: str) -> None:
+        """Tell all members that another one has left. If it is alive, it refutes that."""
+        leave = LeaveIntent(self._clock.increment(), name)
+        if self._members.leave_intent(leave):
+            self._broadcast(self._intents, encode_serf(leave))
+
     def _once(self, action: Callable[[], None]) -> Callable[[], None]:
         """Return a callback that runs `action`. If it isn't called, `action` runs after the broadcast timeout. It runs
         from a timer in any case, because it may change the queue that is being sent."""

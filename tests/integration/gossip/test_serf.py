@@ -92,6 +92,9 @@ async def test_a_killed_node_fails_and_may_return(tmp_path: Path, key: str | Non
                 await victim.sees("first", MemberStatus.ALIVE)  # it still knows its members
                 await first.sees("victim", "alive")
                 await ours.sees("victim", MemberStatus.ALIVE)
+            ours.gossip.force_leave("second")
+            await ours.sees("second", MemberStatus.LEFT)
+            await first.sees("second", "left")
 
 
 async def test_queries_and_events_reach_both_sides(tmp_path: Path) -> None:

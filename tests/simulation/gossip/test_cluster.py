@@ -119,6 +119,37 @@ def test_a_node_that_leaves_is_seen_as_left() -> None:
     assert agree(nodes, LEFT, {leaver.name})
 
 
+@pytest.mark.parametrize("known", [True, False])
+def test_a_failed_node_that_is_forced_to_leave_has_left_and_may_return(known: bool) -> None:
+    """A node that joined after the failure doesn't know the failed one."""
+    network = Network(9)
+    victim, *nodes = settled(network, 5)
+    network.kill(victim)
+    assert network.run(30 * SECOND, lambda: agree(nodes, FAILED, {victim.name}))
+    network.run(MINUTE)
+    late = network.add("late")
+    network.join(late, nodes[0])
+    network.run(5 * SECOND)
+    assert victim.name not in late.statuses()
+    remover = nodes[0] if known else late
+    remover.do(lambda: remover.serf.force_leave(victim.name))
+    assert network.run(2 * SECOND, lambda: agree(nodes, LEFT, {victim.name}))
+    back = network.add(victim.name)
+    network.join(back, nodes[0])
+    nodes += [late, back]
+    network.run(5 * SECOND)
+    assert agree(nodes, ALIVE, names(nodes))
+
+
+@pytest.mark.parametrize("name", ["n000", "n001", "unknown"])
+def test_forcing_a_live_or_unknown_node_to_leave_changes_nothing(name: str) -> None:
+    network = Network(9)
+    nodes = settled(network, 5)
+    nodes[0].do(lambda: nodes[0].serf.force_leave(name))
+    network.run(5 * SECOND)
+    assert all(node.statuses() == dict.fromkeys(names(nodes), ALIVE) for node in nodes)
+
+
 def test_a_node_may_return_after_it_left() -> None:
     network = Network(9)
     nodes = settled(network, 10)
