@@ -28,6 +28,13 @@ def needed(
     return task
 
 
+def leaves(error: BaseException) -> list[BaseException]:
+    """Return the exceptions in nested groups."""
+    if not isinstance(error, BaseExceptionGroup):
+        return [error]
+    return [leaf for inner in error.exceptions for leaf in leaves(inner)]
+
+
 @contextmanager
 def uncancelled(meaning: Exception) -> Generator[None]:
     """Raise `meaning` if a library raises CancelledError although nobody has cancelled the task. grpc does this when

@@ -21,14 +21,13 @@ from dkronpy.agent.listening import Certificates, listen
 from dkronpy.agent.server import Server
 from dkronpy.agent.startup import StartError, check_port, join, lock, private_directory, statsd_sinks, tags_of
 from dkronpy.agent.status import Faults, Health, Systemd, log_node
-from dkronpy.agent.stores import watch_for_others
 from dkronpy.agent.watchdog import standstill
 from dkronpy.agent.watchdog.watchdog import Watchdog
 from dkronpy.api.context import Keyring
+from dkronpy.api.waiting import waiting_app
 from dkronpy.catalog.mirror import ForeignValue
 from dkronpy.config import ConfigError, Loaded, Settings, changes, reloaded
 from dkronpy.election import clocks
-from dkronpy.election import election as election_connections
 from dkronpy.garbage import collect_only_new
 from dkronpy.gossip.codec.messages import Address
 from dkronpy.gossip.context import GossipError
@@ -40,11 +39,12 @@ from dkronpy.model.member import Member, Peer
 from dkronpy.node import leader_session
 from dkronpy.node.limits import Limits, refused_executor
 from dkronpy.node.node import Node
+from dkronpy.replication.files import ReplicationError
 from dkronpy.rpc import tls as rpc
 from dkronpy.rpc.dialer import Dialer, open_session
 from dkronpy.runner.protocol import RunnerError
 from dkronpy.schedule import ScheduleError, local_zone
-from dkronpy.tasks import needed
+from dkronpy.tasks import leaves, needed
 
 log = logging.getLogger(__name__)
 
@@ -52,6 +52,9 @@ HANDOVER = 5.0
 """Seconds that a stopping leader has to finish its step and to see another server lead."""
 LEAVING = 3.0
 """Seconds to tell the other members that this node is leaving."""
+WAITING = 10.0
+"""Seconds after which a server that waits for others counts as started. Whoever starts them one after the other would
+wait for ever."""
 
 
 def run(loaded: Loaded, *, reload: Callable[[], Loaded], hung_up: Callable[[], bool]) -> int:
@@ -120,7 +123,7 @@ class Agent:
                 profile=PROFILES[settings.profile],
                 key=settings.encrypt,
             ),
-            on_change=self._changed.set,
+            on_change=self._members_changed,
             on_event=self._hear,
         )
         self._server: Server | None = None
@@ -129,7 +132,13 @@ class Agent:
         self._watchdog: Watchdog | None = None
         if settings.server:
             self._server = Server(
-                lambda: self.settings, self._node, self._nodes, self._changed, self._metrics, self._gossip.keys
+                lambda: self.settings,
+                self._node,
+                self._nodes,
+                self._changed,
+                self._metrics,
+                self._gossip.keys,
+                lambda: self._gossip.rejection,
             )
             self._watchdog = self._server.watchdog(self._faults, self._certificates.expiring, self._gossip.event)
 
@@ -154,6 +163,11 @@ class Agent:
 
     def keyring(self) -> Keyring | None:
         return None if self.settings.encrypt is None else self._gossip
+
+    def _members_changed(self) -> None:
+        self._changed.set()
+        if self._server is not None and self._server.replication is not None:
+            self._server.replication.here.wake()
 
     def _hear(self, event: str, payload: bytes) -> None:
         """Handle a gossip event."""
@@ -244,18 +258,18 @@ class Agent:
                 parts += self._certificates.parts()
                 if self._server is not None and self._watchdog is not None:
                     parts += [*self._server.parts(), self._watchdog.run]
-                    if not self._server.shared:
-                        parts.append(self._watch_for_others)
                 tasks = [needed(group, part(), part.__qualname__) for part in parts]
                 tasks.append(needed(group, self._join(), "join", asked=lambda: True))
+                if self._server is not None and (replication := self._server.replication) is not None:
+                    tasks.append(needed(group, replication.run(), "replication", asked=self._stop.is_set))
                 async with AsyncExitStack() as listeners:
                     await self._serve(group, listeners)
                 if self._leaving:
                     await self._announce_leaving()
                 for task in tasks:
                     task.cancel()
-        except* (StartError, ForeignValue) as errors:
-            for error in errors.exceptions:
+        except* (StartError, ForeignValue, ReplicationError) as errors:
+            for error in leaves(errors):
                 log.critical("%s", error)
             failed = True
         except* Exception as errors:
@@ -275,30 +289,43 @@ class Agent:
             await self._until_stopped()
         else:
             await self._serve_cluster(self._server, group, listeners)
+            if self._server.replication is not None:
+                await self._server.replication.step_out(for_good=self._leaving)
         self._node.detach(self._node.session)
         await self._node.end_executions()
 
     async def _serve_cluster(self, server: Server, group: asyncio.TaskGroup, listeners: AsyncExitStack) -> None:
         settings = self.settings
-        loaded = group.create_task(server.mirror.loaded.wait(), name="load")
-        stopped = group.create_task(self._stop.wait(), name="stop")
-        await asyncio.wait([loaded, stopped], return_when=asyncio.FIRST_COMPLETED)
-        if not loaded.done():
-            loaded.cancel()
+        if not await self._wait_for_store(server, group):
             self._supervisor.stopping()
             return
         collect_only_new()
-        leading = needed(group, server.leadership.run(), "leadership", asked=self._stop.is_set)
+        leading = needed(group, server.lead(), "leading", asked=self._stop.is_set)
         api = server.api(self, lambda: self._health.issues, self._warnings)
         await listen(listeners, api, settings.http_host, settings.http_port, self._certificates.api)
         url = f"{settings.http_scheme}://{settings.http_addr}"
         log.info("dkron %s serves %s, data in %s", __version__, url, settings.data_dir)
         await self._until_stopped()
-        server.leadership.stop()
+        server.stop_leading()
         done, _ = await asyncio.wait([leading], timeout=HANDOVER)
         if not done:
             log.warning("could not hand over the lead within %.0f s", HANDOVER)
             leading.cancel()
+
+    async def _wait_for_store(self, server: Server, group: asyncio.TaskGroup) -> bool:
+        """Return whether the server is ready, or False if it is stopped first. While it waits for other servers, its
+        HTTP port says why."""
+        ready = group.create_task(server.ready(), name="load")
+        either = [ready, group.create_task(self._stop.wait(), name="stop")]
+        async with AsyncExitStack() as meanwhile:
+            if (replication := server.replication) is not None and not replication.alone:
+                app = waiting_app(lambda: replication.fault() or "this server is starting")
+                await listen(meanwhile, app, self.settings.http_host, self.settings.http_port, self._certificates.api)
+                await asyncio.wait(either, timeout=WAITING, return_when=asyncio.FIRST_COMPLETED)
+                if not ready.done():
+                    self._supervisor.ready()
+            await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
+        return not ready.cancel()
 
     async def _until_stopped(self) -> None:
         self._supervisor.ready()
@@ -311,18 +338,14 @@ class Agent:
         app.router.add_get(leader_session.PATH, leader_session.handler(self._node, keys))
         app.router.add_get(clocks.PATH, clocks.handler(name, keys))
         if self._server is not None:
-            handler = election_connections.handler(name, keys, self._server.received)
-            app.router.add_get(election_connections.PATH, handler)
+            for path, handler in self._server.lanes().items():
+                app.router.add_get(path, handler)
         return app
 
     # ---- the cluster
 
     async def _join(self) -> None:
         await join(self._gossip, self.settings)
-
-    async def _watch_for_others(self) -> None:
-        settings = self.settings
-        await watch_for_others(settings.node_name, self._nodes, joins=bool(settings.join or settings.retry_join))
 
     def _announce(self) -> None:
         """Tell the cluster this node's tags, and what it can run."""

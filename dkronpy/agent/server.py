@@ -12,6 +12,7 @@ from typing import Any
 from aiohttp import web
 
 from dkronpy.agent.activity_log import ActivityLog
+from dkronpy.agent.startup import StartError
 from dkronpy.agent.status import Faults, log_cluster
 from dkronpy.agent.stores import make_history, make_store, store_key, unopened
 from dkronpy.agent.watchdog.watchdog import Surroundings, Watchdog
@@ -26,11 +27,12 @@ from dkronpy.catalog.secrets import Sealing
 from dkronpy.config import Backend, JobDirRemove, Settings
 from dkronpy.dsari.job_watcher import JobWatcher
 from dkronpy.dsari.trigger_watcher import TriggerDirectory, TriggerWatcher
+from dkronpy.election import election as election_connections
 from dkronpy.election.claims import LEASE, Claims
 from dkronpy.election.clocks import Clocks, compare, compare_once
 from dkronpy.election.election import Election, ElectionConnections, Message, peers
 from dkronpy.election.leadership import Leadership
-from dkronpy.history.contract import HistoryError
+from dkronpy.history.contract import History, HistoryError
 from dkronpy.leader.commit import Resources
 from dkronpy.leader.notifier import FailureLog
 from dkronpy.leader.term import LeaderTerm
@@ -42,10 +44,17 @@ from dkronpy.model.processors import is_known
 from dkronpy.model.records import Epoch
 from dkronpy.node.node import Node
 from dkronpy.notify.messenger import Messenger
+from dkronpy.replication import survey
+from dkronpy.replication.files import ReplicationError, Stage
+from dkronpy.replication.history import history as replicated
+from dkronpy.replication.server import Neighbours, Replication
+from dkronpy.replication.situation import Situation, introduction
 from dkronpy.rpc.channel import Keys as RpcKeys
 from dkronpy.rpc.dialer import Dialer
+from dkronpy.rpc.tls import Handler
 from dkronpy.store.contract import StoreError
 from dkronpy.store.monitored import MonitoredStore
+from dkronpy.tasks import needed
 
 COMPARING = 1.0
 """Seconds that other servers have to answer a comparison of clocks before this one decides anything."""
@@ -53,7 +62,7 @@ COMPARING = 1.0
 
 class Server:
     """Builds and connects the parts. `members` returns the nodes that are known; `changed` is set when they may have
-    changed. `rpc_keys` returns the cluster's keys."""
+    changed. `rpc_keys` returns the cluster's keys, and `rejection` that of gossip."""
 
     def __init__(
         self,
@@ -63,20 +72,33 @@ class Server:
         changed: asyncio.Event,
         metrics: Metrics,
         rpc_keys: RpcKeys,
+        rejection: Callable[[], str | None],
     ) -> None:
         self._settings = settings
         self._node = node
-        self._members = members
+        self._known = members
         self._changed = changed
         self._metrics = metrics
         self._rpc_keys = rpc_keys
         at_start = settings()
         self._keys = Keys(at_start.keyspace)
-        self._store = MonitoredStore(make_store(at_start))
+        embedded = at_start.backend is Backend.EMBEDDED
+        here = Situation(at_start, members, rpc_keys, self._is_used) if embedded else None
+        self._store = MonitoredStore(make_store(at_start) if here is None else here.store)
         metrics.store_failing.set_function(lambda: self._store.failing_seconds)
         self.mirror = Mirror(self._store, self._keys)
         kept = output_limit(at_start, self.mirror.jobs)
-        self._history = make_history(at_start, self._store, landmark=self._keys.epoch(), output_limit=kept)
+        self._replicated: replicated.ReplicatedHistory | None = None
+        if here is not None and (file := at_start.history_file) is not None:
+            self._replicated = replicated.ReplicatedHistory(
+                file, self._store, name=here.name, output_limit=kept, others=here.rpc_addresses, keys=rpc_keys
+            )
+        self._history: History = self._replicated or make_history(
+            at_start, self._store, landmark=self._keys.epoch(), output_limit=kept
+        )
+        neighbours = Neighbours(self.mirror, self._replicated, rejection, self._store_moved, changed.set)
+        self.replication = None if here is None else Replication(here, neighbours)
+        """None with an outside store."""
         self._job_json = JobJson(self.mirror, time.time_ns)
         metrics.registry.register(ClusterGauges(self.leading, self.mirror, members, self._node_offsets, time.time_ns))
         self._clocks = Clocks()
@@ -111,37 +133,108 @@ class Server:
         self._failure_log = FailureLog()
         self._rng = random.Random()
         self._claims = Claims(time.monotonic(), self._rng)
-        self.shared = at_start.backend is not Backend.EMBEDDED
         self._term: LeaderTerm | None = None
         self._dialer: Dialer | None = None
         self._election: Election | None = None
-        self.leadership: Leadership
+        self.leadership = self._new_leadership()
+        self._leading: asyncio.Task[None] | None = None
+        self._stopping = False
 
     async def open(self, stack: AsyncExitStack, dialer: Dialer) -> None:
-        """Open the store and the history, and prepare the election. Raises StartError."""
+        """Open the store and the history. Raises StartError."""
         self._dialer = dialer
         stack.callback(self._failure_log.close)
         settings = self._settings()
         if self._activity_log is not None:
             self._activity_log.check()
-        self._own_key = store_key(settings.data_dir, create=settings.encrypt is None and not self.shared)
+        self._own_key = store_key(settings.data_dir, create=settings.encrypt is None and self.replication is not None)
         try:
+            if self.replication is not None:
+                stack.push_async_callback(self.replication.close)
+                await self.replication.open(dialer)
             await self._store.open()
             stack.push_async_callback(self._store.close)
             await self._history.open()
             stack.push_async_callback(self._history.close)
+        except ReplicationError as error:
+            raise StartError(str(error)) from error
         except (StoreError, HistoryError, OSError) as error:
             raise unopened(settings, error) from error
-        if self.shared:
-            connections = ElectionConnections(
-                dialer,
-                settings.node_name,
-                self._rpc_keys,
-                lambda peer, up: self.leadership.connection_changed(peer, up),
-            )
-            self._election = Election(settings.node_name, connections, self._servers, settings.bootstrap_expect)
-        self.leadership = Leadership(
-            settings.node_name,
+
+    async def ready(self) -> None:
+        """Wait until this server has the cluster's records and its history."""
+        await self.mirror.loaded.wait()
+        if self._replicated is not None:
+            await self._replicated.whole.wait()
+
+    def lanes(self) -> dict[str, Handler]:
+        """Return what a server adds to the RPC port, by path."""
+        settings, keys = self._settings(), self._rpc_keys
+        outside = survey.Stands(introduction(settings, Stage.OUTSIDE, time.time_ns()))
+
+        async def reply(request: survey.Request) -> survey.Reply:
+            return outside if self.replication is None else await self.replication.reply(request)
+
+        return {
+            election_connections.PATH: election_connections.handler(settings.node_name, keys, self._received),
+            survey.PATH: survey.handler(settings.node_name, keys, reply),
+            **({} if self._replicated is None else {replicated.PATH: self._replicated.handler()}),
+        }
+
+    # ---- the store
+
+    @property
+    def shared(self) -> bool:
+        """Whether other servers may use this one's store."""
+        return self.replication is None or not self.replication.alone
+
+    def _is_used(self) -> bool:
+        """Whether the store may have anything that users have put there."""
+        mirror = self.mirror
+        named = (mirror.jobs, mirror.channels, mirror.secrets, mirror.roles, mirror.tokens, mirror.calendars)
+        return not mirror.loaded.is_set() or any((*named, mirror.concurrency_groups, mirror.settings))
+
+    def _store_moved(self) -> None:
+        assert self.replication is not None, "only an embedded store moves"
+        self._store.max_parts = self.replication.here.store.max_parts
+        self._own_key = store_key(self._settings().data_dir, create=False)  # a server that joins gets the others'
+        if self._leading is not None:
+            self._leading.cancel()
+
+    def _members(self) -> Sequence[Member]:
+        """Return the nodes that may get runs from this server."""
+        return self._known() if self.replication is None else self.replication.nodes(self._known())
+
+    # ---- leading
+
+    async def lead(self) -> None:
+        """Take part in leading until `stop_leading`. That begins anew whenever the store has moved."""
+        assert self._dialer is not None, "the server is open"
+        settings = self._settings()
+        while not self._stopping:
+            self._election = None
+            if self.shared:
+                connections = ElectionConnections(
+                    self._dialer,
+                    settings.node_name,
+                    self._rpc_keys,
+                    lambda peer, up: self.leadership.connection_changed(peer, up),
+                )
+                voters = self._voters()
+                expect = settings.bootstrap_expect if voters is None else len(voters)
+                self._election = Election(settings.node_name, connections, self._servers, expect)
+            self.leadership = self._new_leadership()
+            async with asyncio.TaskGroup() as group:
+                self._leading = needed(group, self.leadership.run(), "leadership", asked=lambda: self._stopping)
+
+    def stop_leading(self) -> None:
+        """Stop deciding and hand over. `lead` then returns."""
+        self._stopping = True
+        self.leadership.stop()
+
+    def _new_leadership(self) -> Leadership:
+        return Leadership(
+            self._settings().node_name,
             self._store,
             self._keys,
             self.mirror,
@@ -153,22 +246,30 @@ class Server:
 
     def _sealing_keys(self) -> Sequence[bytes]:
         """Return the keys that all servers have."""
-        return self._rpc_keys() or (() if self.shared else self._own_key)
+        return self._rpc_keys() or (() if self.replication is None else self._own_key)
 
-    def received(self, peer: str, message: Message) -> None:
+    def _received(self, peer: str, message: Message) -> None:
         """Handle another server's message about the election."""
         if self._election is not None:
             self._election.received(peer, message)
 
     def _servers(self) -> list[Member]:
         """Return the servers that take part in elections, including failed ones, which may come back."""
-        here = (MemberStatus.ALIVE, MemberStatus.FAILED)
-        return [
-            m for m in self._members() if m.tags.get("server") == "true" and "rpc_addr" in m.tags and m.status in here
-        ]
+        here, voters = (MemberStatus.ALIVE, MemberStatus.FAILED), self._voters()
+        servers = [m for m in self._known() if m.tags.get("server") == "true" and m.status in here]
+        return servers if voters is None else [server for server in servers if server.name in voters]
+
+    def _voters(self) -> set[str] | None:
+        """Return the servers that share this one's embedded store, with itself; None with an outside store."""
+        if self.replication is None:
+            return None
+        return {self._settings().node_name, *self.replication.here.membership.voters}
 
     def _unable(self) -> str | None:
-        return self.mirror.fault or self._clocks.fault(time.monotonic())
+        behind = self._replicated is not None and not self._replicated.whole.is_set()
+        return (
+            self.mirror.fault or self._clocks.fault(time.monotonic()) or ("the history is behind" if behind else None)
+        )
 
     def _begin(self, epoch: Versioned[Epoch]) -> LeaderTerm:
         assert self._dialer is not None, "the server is open"
@@ -222,7 +323,8 @@ class Server:
         lead = None if self._election is None else self._election.fault
         if lead is None and self.leader() is None:
             lead = "no server leads: no run starts"
-        alone = {"store": self.mirror.fault, "clock": self._clocks.fault(time.monotonic()), "lead": lead}
+        store = (self.replication and self.replication.fault()) or self.mirror.fault
+        alone = {"store": store, "clock": self._clocks.fault(time.monotonic()), "lead": lead}
         leader = self._term.faults if self.leadership.epoch and self._term is not None else ()
         return {"leader": leader} | {part: [fault] for part, fault in alone.items() if fault is not None}
 
@@ -265,7 +367,7 @@ class Server:
             mirror=self.mirror,
             history=self._history,
             metrics=self._metrics,
-            nodes=self._members,
+            nodes=self._known,
             offsets=self._node_offsets,
             leader=self.leader,
             leading=self.leading,
@@ -285,7 +387,8 @@ class Server:
             for name in sorted(self.mirror.processors)
             if not is_known(name)
         ]
-        return store + archive + channels + processors + self._catalog.secrets.faults()
+        risks = [] if self.replication is None else self.replication.warnings()
+        return store + risks + archive + channels + processors + self._catalog.secrets.faults()
 
     # ---- background work
 
@@ -301,7 +404,11 @@ class Server:
             self._compare_clocks,
             self._run_catalog,
         ]
-        return [*parts, *optional]
+        return [*parts, *optional, *([] if self._replicated is None else [self._replicate_history])]
+
+    async def _replicate_history(self) -> None:
+        assert self._dialer is not None and self._replicated is not None, "the server is open"
+        await self._replicated.run(self._dialer)
 
     async def _watch_trigger_files(self) -> None:
         await self.mirror.loaded.wait()

@@ -80,7 +80,7 @@ def check_port(host: str, port: int, what: str) -> None:
 def member_of(settings: Settings) -> Member:
     """Return this node as a member, with the tags of both Dkron generations and its own. Its own tags can't replace
     those that say what it is."""
-    rpc_addr = f"{settings.advertise_host}:{settings.advertise_rpc_port}"
+    rpc_addr = settings.advertise_rpc_addr
     chosen = {"role": "dkron", "region": settings.region, "dc": settings.datacenter} | settings.tags
     fixed = {
         "node": settings.node_name,

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
-import logging
 import secrets
-from collections.abc import AsyncGenerator, Callable, Sequence
+from collections.abc import AsyncGenerator
 from contextlib import AsyncExitStack, asynccontextmanager
 from importlib import import_module
 from pathlib import Path
@@ -15,11 +13,9 @@ from dkronpy.agent.startup import StartError
 from dkronpy.config import Backend, Settings
 from dkronpy.history.contract import History, HistoryError, OutputLimit, everything
 from dkronpy.history.options import HistoryOptions
-from dkronpy.model.member import Member
+from dkronpy.replication.files import DataDirectory, ReplicationError, Stage
 from dkronpy.runner.spool import replace_file
 from dkronpy.store.contract import Store, StoreAccess, StoreError, StoreOptions
-
-log = logging.getLogger(__name__)
 
 # ---- Making the ones that the settings name.
 #
@@ -38,9 +34,11 @@ def _imported(module: str, what: str, extra: str) -> Any:
 
 def make_store(settings: Settings) -> Store:
     """Return the key-value store, not yet open. Raises StartError if its package is missing or an address is wrong."""
-    backend = settings.backend
+    backend, directory = settings.backend, DataDirectory(settings.data_dir)
+    if backend is Backend.EMBEDDED and in_own_etcd(settings):
+        return import_module("dkronpy.store.etcd.store").EtcdStore(StoreAccess([directory.etcd_address]))
     options = StoreOptions(
-        settings.data_dir / "store.db",
+        directory.store,
         StoreAccess(
             settings.backend_machine,
             user=settings.backend_username,
@@ -56,6 +54,14 @@ def make_store(settings: Settings) -> Store:
         return _imported(f"dkronpy.store.{backend}.store", f"backend {backend}", backend).create(options)
     except ValueError as error:
         raise StartError(f"backend-machine: {error}") from error
+
+
+def in_own_etcd(settings: Settings) -> bool:
+    """Whether this server's embedded store is in the etcd that it runs. Raises StartError."""
+    try:
+        return DataDirectory(settings.data_dir).membership().stage is Stage.MEMBER
+    except (ReplicationError, OSError) as error:
+        raise unopened(settings, error) from error
 
 
 def unopened(settings: Settings, error: Exception) -> StartError:
@@ -107,37 +113,14 @@ async def open_history(settings: Settings) -> AsyncGenerator[History]:
         yield history
 
 
-# ---- An embedded store serves one server. A second one does not start, or is reported.
-
-
-async def watch_for_others(name: str, nodes: Callable[[], Sequence[Member]], *, joins: bool) -> None:
-    """Look for servers other than `name` until cancelled. A server that `joins` others raises StartError. The one that
-    was there first continues and logs an error."""
-    logged: list[str] = []
-    while True:
-        others = [m.name for m in nodes() if m.tags.get("server") == "true" and m.alive and m.name != name]
-        problem = (
-            f"{', '.join(others)} is also a server, but an embedded store serves only one: give every server the same"
-            " shared store (--backend etcd --backend-machine HOST:2379), or start the new node without --server"
-        )
-        if others and joins:
-            raise StartError(problem)
-        if others and others != logged:
-            log.error("%s", problem)
-        logged = others
-        await asyncio.sleep(1)
-
-
 # ---- The key that encrypts secrets in an embedded store if the cluster has no key. When the cluster gets one, or the
 # store is moved, the old secrets can still be read with it.
-
-NAME = "store.key"
 
 
 def store_key(data_dir: Path, *, create: bool) -> tuple[bytes, ...]:
     """Return the key in the data directory, or nothing if there is none and none should be created. Raises
     StartError."""
-    path = data_dir / NAME
+    path = DataDirectory(data_dir).store_key
     try:
         if create and not path.exists():
             replace_file(path, f"{secrets.token_hex(32)}\n")

@@ -73,15 +73,16 @@ def load(
         raise ConfigError(findings.problems)
     if settings.backend is Backend.EMBEDDED:
         findings.warnings.extend(
-            f"{given[name].where}: has no effect, because the embedded store is a file in data-dir {settings.data_dir}"
+            f"{given[name].where}: has no effect, because the embedded store is in data-dir {settings.data_dir}"
             for name in _OF_SHARED_STORES
             if name in given and given[name].value
         )
-        if settings.server and settings.bootstrap_expect > 1:
-            findings.warnings.append(
-                f"{given['bootstrap-expect'].where}: has no effect, because the embedded store serves only one server:"
-                " choose another backend"
-            )
+    else:
+        findings.warnings.extend(
+            f"{given[name].where}: has no effect, because servers run an etcd only for the embedded store"
+            for name in ("etcd", "etcd-port", "etcd-quota")
+            if name in given
+        )
     if settings.history_server is None:
         findings.warnings.extend(
             f"{given[name].where}: has no effect, because the history is not in a database server"

@@ -38,6 +38,7 @@ HTTP_PORT = 8080
 GOSSIP_PORT = 8946
 RPC_PORT = 6868
 STATSD_PORT = 8125
+MIN_ETCD_QUOTA = parse_size("16MB")
 MIN_LOST_AFTER = parse_duration("10s")
 """A node that has lost contact may start runs for this long (ns), so no run counts as lost earlier."""
 
@@ -51,6 +52,12 @@ def _default_advertise(data: dict[str, Any]) -> Address:
     """Return `bind_addr`, or this machine's likeliest address if that stands for all interfaces."""
     bind: Address = data["bind_addr"]
     return Address(reachable_ip() or bind.host, bind.port) if bind.unspecified else bind
+
+
+def _default_etcd_port(data: dict[str, Any]) -> int:
+    """Follow the RPC port, so that several servers on one machine need no further option."""
+    port: int = data.get("rpc_port", RPC_PORT)
+    return port + 1000 if port + 1000 <= 65535 else port - 1000
 
 
 def _parse_advertise(value: Any, info: ValidationInfo) -> Any:
@@ -116,6 +123,11 @@ class Settings(SignInSettings, NotificationSettings):
         AfterValidator(lambda port, info: port or info.data.get("rpc_port", 0)),
         About(Group.NETWORK, "PORT", "where other nodes reach this node's RPC; 0 means rpc-port", "rpc-port"),
     ] = Field(default=0, validate_default=True)
+    etcd_port: Annotated[
+        int,
+        values.whole(1, 65535),
+        About(Group.NETWORK, "PORT", "where a server's own etcd listens for those of the others", "rpc-port + 1000"),
+    ] = Field(default_factory=_default_etcd_port)
 
     http_token_file: Annotated[
         Path | None,
@@ -289,10 +301,16 @@ class Settings(SignInSettings, NotificationSettings):
         About(
             Group.STORAGE,
             "NAME",
-            "the store of jobs and runs in flight: embedded (or boltdb) for one server; etcd (etcdv3), consul, "
-            "zookeeper (zk), redis or dynamodb for several",
+            "the store of jobs and runs in flight: embedded (or boltdb), which the servers keep themselves; or etcd "
+            "(etcdv3), consul, zookeeper (zk), redis or dynamodb",
         ),
     ] = Backend.EMBEDDED
+    etcd: Annotated[
+        str, About(Group.STORAGE, "PROGRAM", "the etcd that several servers run for their embedded store")
+    ] = "etcd"
+    etcd_quota: Annotated[
+        int, values.size(MIN_ETCD_QUOTA), About(Group.STORAGE, "SIZE", "how large that etcd's file may grow", "4GB")
+    ] = parse_size("4GB")
     backend_machine: Annotated[
         tuple[str, ...],
         About(Group.STORAGE, "ADDR", "an address of the store, in the form that docs/stores shows; repeatable"),
@@ -547,6 +565,10 @@ class Settings(SignInSettings, NotificationSettings):
     @property
     def advertise_port(self) -> int:
         return self.advertise_addr.port
+
+    @property
+    def advertise_rpc_addr(self) -> str:
+        return f"{self.advertise_host}:{self.advertise_rpc_port}"
 
     @property
     def history_file(self) -> Path | None:

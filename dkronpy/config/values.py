@@ -22,7 +22,7 @@ from dkronpy.model.executors import BUILT_IN
 from dkronpy.model.processors import syslog_address
 from dkronpy.model.retention import MOST_RUNS as MAX_COUNT
 from dkronpy.model.scalars import as_switch
-from dkronpy.model.units import format_duration, parse_duration
+from dkronpy.model.units import format_duration, format_size, parse_duration, parse_size
 from dkronpy.plugins.found import EXECUTORS, offered
 from dkronpy.reports.template import parse
 
@@ -128,6 +128,18 @@ def duration(least: int = 0) -> BeforeValidator:
         if isinstance(ns, int) and ns < least:
             raise ValueError(f'"{value}" is too short: it must be at least {format_duration(least)}')
         return ns
+
+    return BeforeValidator(parse)
+
+
+def size(least: int) -> BeforeValidator:
+    """Parse a size of at least `least` bytes."""
+
+    def parse(value: Any) -> Any:
+        amount = parse_size(value) if isinstance(value, str) else value
+        if amount < least:
+            raise ValueError(f'"{value}" is too small: write at least {format_size(least)}')
+        return amount
 
     return BeforeValidator(parse)
 

@@ -26,6 +26,10 @@ class UnreachableError(GossipError):
     """A node doesn't answer, or isn't a member of this cluster."""
 
 
+class RejectedError(UnreachableError):
+    """A node has answered, but not as a member of this cluster would. It may have another key."""
+
+
 # ---- The effects that the state machines ask the driver to carry out.
 
 

@@ -22,7 +22,7 @@ from dkronpy.gossip.codec.framing import (
 )
 from dkronpy.gossip.codec.messages import Ack, Address, Ping, Refusal, User
 from dkronpy.gossip.codec.msgpack import CodecError
-from dkronpy.gossip.context import Effect, SendPacket, StartPushPull, StreamPing, UnreachableError
+from dkronpy.gossip.context import Effect, RejectedError, SendPacket, StartPushPull, StreamPing, UnreachableError
 from dkronpy.gossip.serf.serf import Serf
 from dkronpy.model.units import SECOND
 
@@ -202,7 +202,7 @@ class Driver:
         """Push/pull: exchange the full state with the node at that address. Raises UnreachableError."""
         answer = await self._ask(to, self._serf.state(join=join), self._serf.profile.stream_timeout)
         if isinstance(answer, Refusal):
-            raise UnreachableError(f"{to} rejected this node: {answer.error}")
+            raise RejectedError(f"{to} rejected this node: {answer.error}")
         if not isinstance(answer, PushPull):
             raise UnreachableError(f"{to} didn't answer with its state")
         try:
@@ -239,7 +239,7 @@ class Driver:
         except OSError as error:
             raise UnreachableError(f"can't reach {to}: {error.strerror or error}") from error
         except CodecError as error:
-            raise UnreachableError(f"{to} sent an invalid answer: {error}") from error
+            raise RejectedError(f"{to} sent an invalid answer: {error}") from error
 
     # ---- streams of others
 

@@ -28,6 +28,7 @@ from dkronpy.gossip.context import (
     QueryAcked,
     QueryAnswered,
     QueryClosed,
+    RejectedError,
     UnreachableError,
 )
 from dkronpy.gossip.driver import Driver, bind, resolve
@@ -122,6 +123,10 @@ class Gossip:
         self._remembering = True
         self._saving = asyncio.Lock()
         """Held while the members' file is written or deleted."""
+        self.rejection: str | None = None
+        """None before the first `join` has ended. Then why a node has rejected this one, if none has accepted it; or
+        else empty."""
+        self._rejection = ""
 
     # ---- life
 
@@ -220,13 +225,18 @@ class Gossip:
             except UnreachableError as error:
                 log.warning("can't join: %s", error)
         resolved.pop(self.address, None)  # every node may have the same list, which then includes itself
-        return sum(await asyncio.gather(*map(self._join, resolved)))
+        self._rejection = ""
+        joined = sum(await asyncio.gather(*map(self._join, resolved)))
+        self.rejection = "" if joined else self._rejection
+        return joined
 
     async def _join(self, address: Address) -> bool:
         try:
             await self._driver.push_pull(address, join=True)
         except UnreachableError as error:
             log.warning("can't join: %s", error)
+            if isinstance(error, RejectedError):
+                self._rejection = str(error)
             return False
         log.info("joined through %s", address)
         self._driver.do(self._serf.announce_join)

@@ -13,10 +13,10 @@ import msgspec
 from dkronpy.backup.file import HEAD
 from dkronpy.client.transport import Transport
 from dkronpy.client.values import NotFound, Refused
+from dkronpy.files import bolt
 from dkronpy.files.documents import parse
 from dkronpy.files.kinds import begins_backup, kind_of_bytes
 from dkronpy.files.text import decoded, read_bytes
-from dkronpy.importing import bolt
 from dkronpy.importing.dump import Dump, DumpError, from_documents, from_pairs
 
 if TYPE_CHECKING:

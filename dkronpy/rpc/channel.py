@@ -7,7 +7,7 @@ import hashlib
 import hmac
 import os
 import time
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncGenerator, Callable, Sequence
 from typing import Any, Generic, TypeVar
 
 import msgspec
@@ -247,7 +247,7 @@ class Channel(Generic[In]):
         frame = b"\xdc" + count.to_bytes(2, "big") + body  # msgpack's array of up to 65,535 members
         return frame if self._out is None else self._out.close(frame)
 
-    async def receive(self) -> AsyncIterator[list[In]]:
+    async def receive(self) -> AsyncGenerator[list[In]]:
         """Yield the messages of each frame that the peer sends. Raises ChannelError when the channel ends."""
         while True:
             try:

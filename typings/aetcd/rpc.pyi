@@ -34,12 +34,15 @@ def insecure_channel(target: str, options: Options | None = None) -> Channel: ..
 def secure_channel(target: str, credentials: ChannelCredentials, options: Options | None = None) -> Channel: ...
 
 class ResponseHeader:
+    member_id: int
     revision: int
 
 class KeyValue:
     key: bytes
     value: bytes
     mod_revision: int
+    @classmethod
+    def FromString(cls, data: bytes) -> KeyValue: ...
 
 class RangeRequest:
     def __init__(
@@ -129,15 +132,26 @@ class KVStub:
     def __init__(self, channel: Channel) -> None: ...
     def Range(self, request: RangeRequest, *, timeout: float, metadata: Metadata) -> Awaitable[RangeResponse]: ...
     def Txn(self, request: TxnRequest, *, timeout: float, metadata: Metadata) -> Awaitable[TxnResponse]: ...
+    def Compact(self, request: CompactionRequest, *, timeout: float) -> Awaitable[object]: ...
 
 class StatusRequest: ...
 
 class StatusResponse:
+    header: ResponseHeader
     version: str
+    dbSize: int
+    dbSizeInUse: int
+    leader: int
+    raftTerm: int
+    isLearner: bool
+    errors: Sequence[str]
 
 class MaintenanceStub:
     def __init__(self, channel: Channel) -> None: ...
     def Status(self, request: StatusRequest, *, timeout: float, metadata: Metadata) -> Awaitable[StatusResponse]: ...
+    def MoveLeader(self, request: MoveLeaderRequest, *, timeout: float) -> Awaitable[object]: ...
+    def Defragment(self, request: DefragmentRequest, *, timeout: float) -> Awaitable[object]: ...
+    def Alarm(self, request: AlarmRequest, *, timeout: float) -> Awaitable[AlarmResponse]: ...
 
 class WatchStub:
     def __init__(self, channel: Channel) -> None: ...
@@ -148,3 +162,55 @@ class AuthStub:
     def Authenticate(
         self, request: AuthenticateRequest, *, timeout: float, metadata: Metadata
     ) -> Awaitable[AuthenticateResponse]: ...
+
+class Member:
+    ID: int
+    name: str
+    peerURLs: Sequence[str]
+    isLearner: bool
+
+class MemberListRequest: ...
+
+class MemberAddRequest:
+    def __init__(self, *, peerURLs: Sequence[str], isLearner: bool) -> None: ...
+
+class MemberPromoteRequest:
+    def __init__(self, *, ID: int) -> None: ...
+
+class MemberRemoveRequest:
+    def __init__(self, *, ID: int) -> None: ...
+
+class MemberUpdateRequest:
+    def __init__(self, *, ID: int, peerURLs: Sequence[str]) -> None: ...
+
+class MemberListResponse:
+    members: Sequence[Member]
+
+class ClusterStub:
+    def __init__(self, channel: Channel) -> None: ...
+    def MemberList(self, request: MemberListRequest, *, timeout: float) -> Awaitable[MemberListResponse]: ...
+    def MemberAdd(self, request: MemberAddRequest, *, timeout: float) -> Awaitable[MemberListResponse]: ...
+    def MemberPromote(self, request: MemberPromoteRequest, *, timeout: float) -> Awaitable[object]: ...
+    def MemberRemove(self, request: MemberRemoveRequest, *, timeout: float) -> Awaitable[object]: ...
+    def MemberUpdate(self, request: MemberUpdateRequest, *, timeout: float) -> Awaitable[object]: ...
+
+class MoveLeaderRequest:
+    def __init__(self, *, targetID: int) -> None: ...
+
+class CompactionRequest:
+    def __init__(self, *, revision: int, physical: bool) -> None: ...
+
+class DefragmentRequest: ...
+
+NOSPACE: Final[int]
+
+class AlarmRequest:
+    GET: Final[int]
+    DEACTIVATE: Final[int]
+    def __init__(self, *, action: int, alarm: int, memberID: int = 0) -> None: ...
+
+class AlarmMember:
+    memberID: int
+
+class AlarmResponse:
+    alarms: Sequence[AlarmMember]

@@ -23,6 +23,8 @@ BUSY_SECONDS = 5.0
 
 _APPLICATION_ID = 0x646B726E  # "dkrn"
 _FORMAT = 1
+_MOVED = 1 << 30
+"""The format of an empty file that stands for a store in etcd. All releases take it for a newer one."""
 # Not WITHOUT ROWID: values of 1 kB and more would overflow the index's pages, which doubles the data written.
 _SCHEMA = f"""
 BEGIN IMMEDIATE;
@@ -52,6 +54,21 @@ def open_file(path: Path, connections: int) -> tuple[list[sqlite3.Connection], i
             raise failure(error, path) from error
         undo.pop_all()
     return opened, revision
+
+
+def mark_as_moved(path: Path) -> None:
+    """Create a file that says that the store has moved to etcd. Raises OSError."""
+    with closing(sqlite3.connect(":memory:")) as db:
+        db.executescript(f"PRAGMA application_id = {_APPLICATION_ID}; PRAGMA user_version = {_MOVED};")
+        _create(path)
+        path.write_bytes(db.serialize())
+
+
+def has_moved(path: Path) -> bool:
+    """Whether `mark_as_moved` has made this file. Raises OSError."""
+    if not path.is_file() or path.stat().st_size > _PROBE_BYTES or path.with_name(f"{path.name}-wal").exists():
+        return False  # closing a file that this process has open in SQLite would release its locks
+    return path.read_bytes()[60:64] == _MOVED.to_bytes(4)
 
 
 def _create(path: Path) -> None:

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from dkronpy.client import ClientError
-from dkronpy.importing.bolt import entries
+from dkronpy.files.bolt import entries
 from dkronpy.importing.dkron_sources import read_boltdb
 from dkronpy.importing.dump import DumpError
 from dkronpy.importing.stores import KINDS, Access, read_store

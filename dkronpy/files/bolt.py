@@ -4,7 +4,8 @@ A file is an array of pages. Two meta pages, written alternately, point to the r
 is valid. Leaves hold keys with values or buckets. A bucket is another tree, and small ones are stored inside the value.
 Pages that the valid meta page reaches are never overwritten, so a file whose writer died is read as of its last commit.
 
-Source: the page layout of go.etcd.io/bbolt, version 2. Numbers are little-endian, as on the machines that run Dkron.
+Source: the page layout of go.etcd.io/bbolt, version 2. Numbers are little-endian, as on the machines that run Dkron or
+etcd.
 """
 
 from __future__ import annotations
@@ -15,6 +16,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+    from mmap import mmap
 
 Path = tuple[bytes, ...]
 """The names of the buckets, outermost first, then the key."""
@@ -66,13 +68,13 @@ class _Node:
     bucket: Path = ()
 
 
-def entries(data: bytes) -> Iterator[tuple[Path, bytes]]:
+def entries(data: bytes | mmap) -> Iterator[tuple[Path, bytes]]:
     """Yield every key with its value. Raises BoltError at the latest when it reaches the damage."""
     return _File(data).entries()
 
 
 class _File:
-    def __init__(self, data: bytes) -> None:
+    def __init__(self, data: bytes | mmap) -> None:
         self._data = memoryview(data)
         meta = _newest_meta(data)
         self._page_size, self._pages, self._root = meta.page_size, meta.pages, meta.root
@@ -131,7 +133,7 @@ class _File:
         return _Node(name, kind, count, inline[_HEADER.size :], bucket)
 
 
-def _newest_meta(data: bytes) -> _Meta:
+def _newest_meta(data: bytes | mmap) -> _Meta:
     """Return the meta page of the last complete commit."""
     candidates = [meta for start in (0, *_PAGE_SIZES) if (meta := _meta(data, start)) is not None]
     if not candidates:
@@ -139,7 +141,7 @@ def _newest_meta(data: bytes) -> _Meta:
     return max(candidates, key=lambda meta: meta.transaction)
 
 
-def _meta(data: bytes, start: int) -> _Meta | None:
+def _meta(data: bytes | mmap, start: int) -> _Meta | None:
     """Return the meta page at an offset; None if there is no intact one."""
     if start + _HEADER.size + _META.size > len(data):
         return None

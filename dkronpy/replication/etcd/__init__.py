@@ -1,0 +1,1 @@
+"""The etcd that a server runs: its process, its certificates, and the calls that manage it."""

@@ -1,0 +1,149 @@
+"""This server's member of etcd: how it is started."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from datetime import UTC, datetime
+from functools import cached_property
+from importlib import import_module
+from typing import TYPE_CHECKING, Final
+from urllib.parse import urlsplit
+
+from dkronpy.config import Address, Profile, Settings
+from dkronpy.replication.etcd import certificates
+from dkronpy.replication.etcd.process import EtcdProcess, EtcdProgram, find_program
+from dkronpy.replication.files import SOCKET, DataDirectory, Membership, ReplicationError, Seat
+from dkronpy.replication.rules import minor, version_problem
+from dkronpy.rpc.channel import Keys
+from dkronpy.store.contract import Unavailable
+
+if TYPE_CHECKING:
+    from dkronpy.replication.etcd.client import EtcdClient
+
+STARTING: Final = 120.0
+"""Seconds in which an etcd without other members has to answer."""
+_TIMING: Final = {Profile.LOCAL: (50, 500), Profile.LAN: (50, 500), Profile.WAN: (250, 2500)}
+"""Milliseconds between the leader's heartbeats, and without one until an election."""
+_COMMON: Final = {
+    "ETCD_LISTEN_CLIENT_URLS": f"unix://{SOCKET}",
+    "ETCD_ADVERTISE_CLIENT_URLS": f"unix://{SOCKET}",
+    "ETCD_ENABLE_GRPC_GATEWAY": "false",
+    "ETCD_LOGGER": "zap",
+    "ETCD_LOG_LEVEL": "warn",
+    "ETCD_PRE_VOTE": "true",  # a member that comes back does not depose the leader
+    "ETCD_STRICT_RECONFIG_CHECK": "false",  # it would reject a replacement while another member is dead
+    "ETCD_SNAPSHOT_COUNT": "2000",  # so many commits stay in memory
+    "ETCD_MAX_WALS": "2",
+}
+
+
+class LocalEtcd:
+    """Calls `on_end` when the process ends. Methods raise ReplicationError and OSError."""
+
+    def __init__(self, settings: Settings, directory: DataDirectory, keys: Keys, on_end: Callable[[], None]) -> None:
+        self._settings = settings
+        self._directory = directory
+        self._keys = keys
+        self._certificates = certificates.MemberCertificates(directory.etcd)
+        self.process = EtcdProcess(directory.etcd, on_end)
+        self.url = f"https://{Address(settings.advertise_host, settings.etcd_port)}"
+        """Where the other members reach this one."""
+
+    @cached_property
+    def client(self) -> EtcdClient:
+        from dkronpy.replication.etcd.client import EtcdClient
+
+        return EtcdClient(self._directory.etcd_address)
+
+    async def program(self, membership: Membership) -> EtcdProgram:
+        """Return the program, if it suits this cluster."""
+        program = await asyncio.to_thread(find_program, self._settings.etcd)
+        if membership.version and (problem := version_problem(program.version, membership.version)):
+            raise ReplicationError(problem)
+        return program
+
+    async def prepare(self) -> None:
+        """Check that a new member can start here, and load the client while other tasks go on."""
+        await asyncio.to_thread(import_module, "dkronpy.replication.etcd.client")
+        self._directory.etcd.mkdir(mode=0o700, exist_ok=True)
+        if not self.process.running:
+            address = await self._listening()
+            try:
+                family = socket.AF_INET6 if ":" in address.host else socket.AF_INET
+                socket.create_server((address.host, address.port), family=family).close()
+            except OSError as error:
+                raise ReplicationError(
+                    f"etcd can't listen on {address}: {error.strerror}; choose another port with --etcd-port"
+                ) from error
+
+    async def _listening(self) -> Address:
+        """Return where to listen. etcd takes no host names for that."""
+        settings = self._settings
+        addresses = await asyncio.get_running_loop().getaddrinfo(settings.bind_host, None, type=socket.SOCK_STREAM)
+        return Address(str(min(addresses)[4][0]), settings.etcd_port)
+
+    def renew_certificate(self, seats: Sequence[Seat]) -> None:
+        """The others may still know this member by the address in its seat."""
+        urls = [self.url, *(seat.url for seat in seats if seat.name == self._settings.node_name)]
+        self._certificates.renew(self._keys(), [urlsplit(url).hostname or "" for url in urls], datetime.now(UTC))
+
+    def _options(self, program: EtcdProgram, proxy: str) -> dict[str, str]:
+        """Return the options for which a running member has to restart."""
+        settings = self._settings
+        heartbeat, election = _TIMING[settings.profile]
+        experimental = "EXPERIMENTAL_" if minor(program.version) < (3, 6) else ""
+        return _COMMON | {
+            "ETCD_NAME": settings.node_name,
+            "ETCD_DATA_DIR": self._directory.etcd_data.name,
+            "ETCD_INITIAL_ADVERTISE_PEER_URLS": self.url,
+            "ETCD_PEER_CERT_FILE": certificates.OWN,
+            "ETCD_PEER_KEY_FILE": certificates.OWN,
+            "ETCD_PEER_TRUSTED_CA_FILE": certificates.TRUSTED,
+            "ETCD_PEER_CLIENT_CERT_AUTH": "true",
+            f"ETCD_{experimental}PEER_SKIP_CLIENT_SAN_VERIFICATION": "true",  # connections may come through NAT
+            "ETCD_HEARTBEAT_INTERVAL": str(heartbeat),
+            "ETCD_ELECTION_TIMEOUT": str(election),
+            "ETCD_QUOTA_BACKEND_BYTES": str(settings.etcd_quota),
+            "HTTPS_PROXY": proxy,
+            "DKRON_ETCD_VERSION": program.version,
+            "DKRON_ETCD_TRUSTS": certificates.fingerprint(self._keys()),
+        }
+
+    def outdated(self, program: EtcdProgram, proxy: str) -> bool:
+        """Whether the process runs another version, or with other options or keys."""
+        return not self._options(program, proxy).items() <= self.process.options.items()
+
+    async def start(self, program: EtcdProgram, membership: Membership, *, proxy: str = "", new: bool = False) -> None:
+        """Start a member of the cluster; with `new`, its first. Without data it needs `seats` as they are now."""
+        me = self._settings.node_name
+        listening = await self._listening()
+        self.renew_certificate(membership.seats)
+        self._certificates.trust(self._keys())
+        others = [f"{seat.name or seat.id}={seat.url}" for seat in membership.seats if seat.id != membership.seat]
+        at_start = {
+            "ETCD_LISTEN_PEER_URLS": f"https://{listening}",
+            "ETCD_INITIAL_CLUSTER": ",".join([f"{me}={self.url}", *others]),
+            "ETCD_INITIAL_CLUSTER_STATE": "new" if new else "existing",
+            "ETCD_INITIAL_CLUSTER_TOKEN": membership.era,
+        }
+        self.process.start(program, self._options(program, proxy) | at_start)
+
+    async def leading(self) -> None:
+        """Wait until a member without others has elected itself."""
+        deadline = asyncio.get_running_loop().time() + STARTING
+        while asyncio.get_running_loop().time() < deadline:
+            if not self.process.running:
+                raise ReplicationError(f"etcd has ended: {self.process.why_ended()}")
+            with suppress(Unavailable):  # not yet
+                if (await self.client.state()).leads:
+                    return
+            await asyncio.sleep(0.05)
+        raise ReplicationError(f"etcd has not started within {STARTING:.0f} s: {self.process.why_ended()}")
+
+    async def stop(self, *, at_once: bool = False) -> None:
+        if "client" in vars(self):
+            await self.client.close()
+        await (self.process.stop(0) if at_once else self.process.stop())

@@ -1,0 +1,185 @@
+"""etcd's program, and its process. Like the runner, that outlives an agent that crashes, and the next one adopts it."""
+
+from __future__ import annotations
+
+import asyncio
+import functools
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from dkronpy.replication.files import ReplicationError
+from dkronpy.replication.rules import OLDEST, minor
+
+STOPPING: Final = 3.0
+"""Seconds that etcd has to hand over its lead and end."""
+LOG_BYTES: Final = 5 << 20
+"""The size at which the log starts anew."""
+_LITTLE_ROOM: Final = 128 << 20
+"""etcd reserves two files of 64 MB for its log."""
+_MARK: Final = "DKRON_ETCD"
+"""A variable that only these processes have."""
+_INSTALL: Final = (
+    f"install etcd {OLDEST} or newer (apt install etcd-server, dnf install etcd, apk add etcd), or name it with --etcd"
+)
+
+# ---- The program.
+
+
+@dataclass(frozen=True, slots=True)
+class EtcdProgram:
+    path: str
+    version: str
+
+
+def find_program(name: str) -> EtcdProgram:
+    """Return the program with this name or path. Runs it if it has changed. Raises ReplicationError."""
+    path = shutil.which(name)
+    if path is None:
+        raise ReplicationError(f"several servers need the program {name}, which is missing: {_INSTALL}")
+    try:
+        status = os.stat(path)
+        version = _version(path, status.st_ino, status.st_mtime_ns)
+    except (OSError, ValueError, subprocess.SubprocessError) as error:
+        raise ReplicationError(f"{path} does not work ({error}): {_INSTALL}") from error
+    if minor(version) < minor(OLDEST):
+        raise ReplicationError(f"{path} is version {version}: {_INSTALL}")
+    return EtcdProgram(os.path.abspath(path), version)
+
+
+@functools.lru_cache(maxsize=4)
+def _version(path: str, *_: int) -> str:
+    said = subprocess.run([path, "--version"], env=_inherited(), capture_output=True, timeout=30, check=True).stdout
+    match = re.search(rb"etcd Version: (\d+\.\d+\S*)", said)
+    if match is None:
+        raise ValueError("it does not say which version of etcd it is")
+    return match[1].decode()
+
+
+def _inherited() -> dict[str, str]:
+    """Return the few variables that etcd gets. Those for another etcd on this machine must not reach it."""
+    return {name: os.environ[name] for name in ("PATH", "GOMAXPROCS", "ETCD_UNSUPPORTED_ARCH") if name in os.environ}
+
+
+# ---- The process.
+
+
+class EtcdProcess:
+    """The etcd whose working directory is `directory`. Its options are variables: all versions accept those."""
+
+    def __init__(self, directory: Path, on_end: Callable[[], None]) -> None:
+        self._directory = directory
+        self._on_end = on_end
+        self._log = directory / "etcd.log"
+        self._pidfd: int | None = None
+        self._ended = asyncio.Event()
+        self._ended.set()
+        self._wanted = False
+        """Whether the process should be running."""
+        self.options: Mapping[str, str] = {}
+        """The environment of the process."""
+
+    @property
+    def running(self) -> bool:
+        return self._pidfd is not None
+
+    def has_crashed(self) -> bool:
+        """Whether the process has ended by itself. Says so only once."""
+        crashed = self._wanted and not self.running
+        self._wanted &= not crashed
+        return crashed
+
+    def adopt(self) -> None:
+        """Take over the process that an earlier agent has left, if there is one."""
+        here = os.path.realpath(self._directory)
+        for pid in filter(str.isdigit, os.listdir("/proc")):
+            with suppress(FileNotFoundError, ProcessLookupError, PermissionError):  # not ours, or gone
+                if os.readlink(f"/proc/{pid}/cwd") == here:
+                    variables = os.fsdecode(Path(f"/proc/{pid}/environ").read_bytes()).split("\0")
+                    options = dict(variable.partition("=")[::2] for variable in variables)
+                    if _MARK in options:
+                        self._follow(int(pid), options)
+                        return
+
+    def start(self, program: EtcdProgram, options: Mapping[str, str]) -> None:
+        """Raises OSError."""
+        environment = {**_inherited(), **options, _MARK: "1"}
+        with open(os.open(self._log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600), "ab") as output:
+            process = subprocess.Popen(
+                [program.path],
+                cwd=self._directory,
+                env=environment,
+                stdin=subprocess.DEVNULL,
+                stdout=output,
+                stderr=output,
+                start_new_session=True,
+                umask=0o077,
+            )
+        process.returncode = 0  # `_reap` waits for the process, not Popen
+        self._follow(process.pid, environment)
+
+    def _follow(self, pid: int, options: Mapping[str, str]) -> None:
+        self._pidfd, self.options, self._wanted = os.pidfd_open(pid), options, True
+        self._ended.clear()
+        asyncio.get_running_loop().add_reader(self._pidfd, self._reap, self._pidfd)
+
+    def _reap(self, pidfd: int) -> None:
+        asyncio.get_running_loop().remove_reader(pidfd)
+        with suppress(ChildProcessError):  # an adopted process is not a child
+            os.waitid(os.P_PIDFD, pidfd, os.WEXITED)
+        os.close(pidfd)
+        self._pidfd = None
+        self._ended.set()
+        self._on_end()
+
+    async def stop(self, seconds: float = STOPPING) -> None:
+        """Ask the process to end, and kill it after `seconds`."""
+        self._wanted = False
+        self._send(signal.SIGTERM)
+        try:
+            async with asyncio.timeout(seconds):
+                await self._ended.wait()
+        except TimeoutError:
+            self._send(signal.SIGKILL)
+            await self._ended.wait()
+
+    def _send(self, number: signal.Signals) -> None:
+        if self._pidfd is not None:
+            with suppress(ProcessLookupError):
+                signal.pidfd_send_signal(self._pidfd, number)
+
+    # ---- its log
+
+    def trim_log(self) -> None:
+        """Start a long log anew, and keep the old one. Raises OSError."""
+        if self._log.exists() and self._log.stat().st_size > LOG_BYTES:
+            shutil.copy(self._log, self._log.with_suffix(".log.1"))
+            os.truncate(self._log, 0)
+
+    def why_ended(self) -> str:
+        """Return what the disk or the end of the log says. Raises OSError."""
+        if shutil.disk_usage(self._directory).free < _LITTLE_ROOM:
+            return f"the disk of {self._directory} is full: free some space"
+        with self._log.open("rb") as file:
+            file.seek(max(file.seek(0, os.SEEK_END) - 20_000, 0))
+            lines = file.read().decode(errors="replace").splitlines()
+        said = [text for line in lines if (text := _complaint(line))]
+        return f"{said[-1]} (see {self._log})" if said else f"see {self._log}"
+
+
+def _complaint(line: str) -> str:
+    """Return the message of a line of the log, if it could be the reason for the end."""
+    try:
+        entry = json.loads(line)
+        serious = entry["level"] in ("fatal", "panic") or "permanently removed" in line
+        return ": ".join(filter(None, (entry["msg"], entry.get("error")))) if serious else ""
+    except (ValueError, KeyError, TypeError):
+        return line[:300] if line.startswith(("panic:", "fatal error:")) else ""

@@ -1,0 +1,234 @@
+"""What a server does about the others, given what each says about itself. No I/O, no clock."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+
+from dkronpy.replication.files import Membership, Stage
+
+# ---- What a server says about itself.
+
+
+class EtcdState(msgspec.Struct, frozen=True):
+    """What a server's etcd reports. Sizes are in bytes."""
+
+    version: str
+    revision: int = 0
+    size: int = 0
+    in_use: int = 0
+    quorum: bool = False
+    """Whether it votes, and follows a leader."""
+    leads: bool = False
+    full: bool = False
+    """Whether a member has reached its quota, so that all reject writes."""
+
+
+class Standing(msgspec.Struct, frozen=True):
+    """`cluster`, `generation` and `era` are those of its `Membership`."""
+
+    name: str
+    stage: Stage
+    cluster: str = ""
+    generation: int = 0
+    era: str = ""
+    used: bool = True
+    """False if its store has nothing that anybody would miss."""
+    joins: bool = False
+    """Whether its settings name nodes to join."""
+    started: int = 0
+    """When (ns) its process started."""
+    url: str = ""
+    """Where the other members reach its etcd."""
+    etcd: EtcdState | None = None
+    """None if its etcd does not answer."""
+    serving: bool = False
+    """Whether it uses its store."""
+    wants_turn: bool = False
+    has_turn: bool = False
+    snapshot: int = 0
+    """When (ns) it took its newest snapshot."""
+    problem: str = ""
+
+    @property
+    def quorum(self) -> bool:
+        return self.etcd is not None and self.etcd.quorum
+
+    def supersedes(self, other: Standing) -> bool:
+        """Whether the cluster was recovered without the other server."""
+        return bool(self.cluster) and self.cluster == other.cluster and self.generation > other.generation
+
+
+def fellows(me: Standing, others: Sequence[Standing]) -> list[Standing]:
+    """Return the servers that belong to the same etcd cluster."""
+    return [other for other in others if me.era and other.era == me.era]
+
+
+def names(servers: Sequence[Standing]) -> str:
+    return ", ".join(sorted(server.name for server in servers))
+
+
+# ---- Servers with different stores meet. Only an unused or obsolete store is given up; none is merged.
+
+
+def _rank(server: Standing) -> tuple[bool, str, bool, int, str]:
+    """The higher one stays: a store in use, then one of several servers, then the server that was there first."""
+    return server.used, server.era, not server.joins, -server.started, server.name
+
+
+def rivals(me: Standing, others: Sequence[Standing]) -> list[Standing]:
+    """Return the servers that have another store, which is not obsolete. The highest in rank comes first."""
+    everybody, same = [me, *others], fellows(me, others)
+    keepers = [other for other in others if other.stage is not Stage.NEW and other not in same]
+    current = [keeper for keeper in keepers if not any(server.supersedes(keeper) for server in everybody)]
+    return sorted(current, key=_rank, reverse=True)
+
+
+def stronger_rival(me: Standing, others: Sequence[Standing]) -> Standing | None:
+    """Return the rival that this server has to give way to."""
+    return next((rival for rival in rivals(me, others) if _rank(rival) > _rank(me)), None)
+
+
+def why_give_up(me: Standing, others: Sequence[Standing]) -> str | None:
+    """Return why this server has to give up its store and join the others, or None."""
+    if recovered := [other for other in others if other.supersedes(me)]:
+        return f"the cluster was recovered without this server, and continues on {names(recovered)}"
+    rival = stronger_rival(me, others)
+    if rival is not None and rival.stage is not Stage.OUTSIDE and not me.used:
+        return f"{rival.name} has a store too, and this server's is unused"
+    return None
+
+
+def about_rivals(me: Standing, others: Sequence[Standing]) -> str:
+    """Return a warning if another server keeps a store of its own that is in use, or nothing."""
+    return next((two_stores(rival) for rival in rivals(me, others) if rival.used), "")
+
+
+def two_stores(rival: Standing) -> str:
+    """Return what is wrong if there is this rival, and the fix."""
+    if rival.stage is Stage.OUTSIDE:
+        return (
+            f"{rival.name} is also a server, but uses another --backend, or a release that can't share an embedded "
+            "store: give all servers the same backend and release, or start one of them without --server"
+        )
+    return (
+        f"{rival.name} is also a server, but has jobs or settings of its own, and two stores can't be merged: start "
+        "one of the two with an empty --data-dir, or without --server"
+    )
+
+
+# ---- A server without a store joins one that has a store, or makes the first one.
+
+
+def host_of(me: Standing, others: Sequence[Standing]) -> Standing | None:
+    """Return the server to ask for a seat. All new servers choose the same one."""
+    keepers = rivals(me, others)
+    if not keepers:
+        return None
+    able = [fellow for fellow in fellows(keepers[0], keepers) if fellow.quorum]
+    return min(able, key=lambda server: server.name, default=keepers[0])
+
+
+def why_wait(me: Standing, others: Sequence[Standing], silent: Sequence[str], expect: int) -> str | None:
+    """Return why this server may not make a new store although no server has one, or None. `silent` are servers that
+    are alive but have not answered."""
+    everybody = [me, *others]
+    if earlier := [server for server in everybody if server.cluster]:
+        return (
+            f"{names(earlier)} belonged to a cluster, but no server with its store answers: start one of them; if all "
+            "are lost, run dkron cluster recover --snapshot FILE"
+        )
+    if silent:
+        return f"waits for an answer from {', '.join(silent)}: check that their RPC port can be reached"
+    if len(everybody) < expect:
+        return f"waits for {expect} servers (bootstrap-expect), sees {len(everybody)}: {names(everybody)}"
+    first = min(server.name for server in everybody)
+    return None if first == me.name else f"waits for {first} to make the store"
+
+
+# ---- Members leave, and take turns.
+
+
+def absent(membership: Membership, members: Sequence[Standing]) -> list[str]:
+    """Return the voters that are not among these members with a working etcd."""
+    working = {member.name for member in members if member.quorum}
+    return [name for name in membership.voters if name not in working]
+
+
+def tolerated(voters: int, missing: int) -> int:
+    """Return how many more servers may fail; less than 0 without a majority."""
+    return voters - missing - (voters // 2 + 1)
+
+
+def can_spare(name: str, membership: Membership, members: Sequence[Standing]) -> bool:
+    """Whether a majority of the voters works after this one is removed."""
+    return tolerated(len({*membership.voters} - {name}), len({*absent(membership, members)} - {name})) >= 0
+
+
+def risk(membership: Membership, members: Sequence[Standing]) -> str:
+    """Return a warning if the cluster survives less than its number of servers suggests, or nothing."""
+    missing, voters = absent(membership, members), len(membership.voters)
+    if missing:
+        more = max(tolerated(voters, len(missing)), 0)
+        return (
+            f"the store lacks {', '.join(missing)}, and survives the loss of {more or 'no'} more of its servers: start "
+            f"it, start a new machine with its name, or run dkron cluster remove {missing[0]}"
+        )
+    return "with two servers, no job runs if either crashes: add a third one" if voters == 2 else ""
+
+
+def is_next(me: Standing, others: Sequence[Standing]) -> bool:
+    """Whether no other member has the turn, or comes first. etcd's leader comes last."""
+
+    def place(server: Standing) -> tuple[bool, str]:
+        return server.etcd is not None and server.etcd.leads, server.name
+
+    return not any(other.has_turn or (other.wants_turn and place(other) < place(me)) for other in others)
+
+
+def needs_detour(me: Standing, others: Sequence[Standing], membership: Membership) -> bool:
+    """Whether this member and another one both have new addresses. One would do: raft's messages then use the
+    connections that it opens."""
+    known = {seat.name: seat.url for seat in membership.seats}
+    moved = [server.name for server in (me, *fellows(me, others)) if known.get(server.name, server.url) != server.url]
+    return me.name in moved and len(moved) > 1
+
+
+# ---- etcd's versions and its space.
+
+OLDEST: Final = "3.4"
+_MOST_FREE: Final = 256 << 20
+
+
+def minor(version: str) -> tuple[int, int]:
+    """Return the first two numbers of a version."""
+    first, second = version.split(".")[:2]
+    return int(first), int(second)
+
+
+def version_problem(program: str, cluster: str) -> str | None:
+    """Return why an etcd of this version can't join a cluster whose oldest member has that one, or None."""
+    first, second = minor(cluster)
+    if minor(program) in ((first, second), (first, second + 1)):
+        return None
+    return (
+        f"this server has etcd {program}, but the cluster runs {cluster}, and etcd only moves up, by one minor version "
+        f"at a time: install etcd {first}.{second} or {first}.{second + 1}, or name it with --etcd"
+    )
+
+
+def crowded(etcd: EtcdState, quota: int) -> bool:
+    """Whether old revisions have to go early."""
+    return etcd.full or etcd.in_use > quota // 8
+
+
+def fragmented(etcd: EtcdState, quota: int) -> bool:
+    """Whether to give free space back. etcd uses it again by itself, but it counts towards the quota."""
+    free = etcd.size - etcd.in_use
+    return free > min(quota // 8, _MOST_FREE) and (free > etcd.in_use or near_quota(etcd, quota))
+
+
+def near_quota(etcd: EtcdState, quota: int) -> bool:
+    return etcd.size > quota * 3 // 4

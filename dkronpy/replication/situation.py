@@ -1,0 +1,172 @@
+"""What the parts of a server's replication know and share."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import random
+import time
+from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import asynccontextmanager, suppress
+from typing import Final
+from urllib.parse import urlsplit
+
+from dkronpy.config import Settings
+from dkronpy.model.member import Member
+from dkronpy.replication import rules
+from dkronpy.replication.etcd.local import LocalEtcd
+from dkronpy.replication.files import DataDirectory, Membership, Stage
+from dkronpy.replication.rules import EtcdState, Standing
+from dkronpy.replication.store import MovableStore
+from dkronpy.replication.survey import Survey
+from dkronpy.rpc.channel import Keys
+
+log = logging.getLogger(__name__)
+
+TICK: Final = 1.0
+"""Seconds between two looks at etcd and the other servers."""
+HURRY: Final = 0.1
+"""The same while a server joins."""
+PATIENCE: Final = 60.0
+"""Seconds that a member waits for absent ones before it takes its turn anyway."""
+_REPORTED_AFTER: Final = 2.0
+"""Seconds that a server waits before it logs why."""
+
+
+def introduction(settings: Settings, stage: Stage, started: int) -> Standing:
+    """Return what a server says about itself whatever its store."""
+    return Standing(settings.node_name, stage, joins=bool(settings.join or settings.retry_join), started=started)
+
+
+def common_settings(settings: Settings) -> dict[str, str]:
+    """Return the settings that must be the same on all servers, without passwords and paths."""
+    history = settings.history_server or settings.history.partition(":")[0]
+    if settings.history_server is not None:  # servers may reach the same database by different names
+        history += f"://…{urlsplit(settings.history).path}"
+    return {"keyspace": settings.keyspace, "history": history}
+
+
+class Situation:
+    """`nodes` returns those that gossip knows, `keys` the cluster's keys, and `used` whether the store has anything that
+    somebody would miss."""
+
+    def __init__(
+        self, settings: Settings, nodes: Callable[[], Sequence[Member]], keys: Keys, used: Callable[[], bool]
+    ) -> None:
+        self.settings = settings
+        self.name = settings.node_name
+        self.directory = DataDirectory(settings.data_dir)
+        self.store = MovableStore()
+        self.etcd = LocalEtcd(settings, self.directory, keys, self.wake)
+        self.survey = Survey(self.name, nodes, keys)
+        self.membership = Membership()
+        self.state: EtcdState | None = None
+        """What this server's etcd said last; None if it did not answer."""
+        self.snapshot = 0
+        self.problem = ""
+        """Why this server can't use its store."""
+        self.warnings: dict[str, str] = {}
+        """What else is wrong, by subject."""
+        self._used = used
+        self._started = time.time_ns()
+        self._woken = asyncio.Event()
+        self._own_turn = asyncio.Lock()
+        self._has_turn = False
+        self._problem_since = 0.0
+        self._logged = ""
+
+    @property
+    def me(self) -> Standing:
+        membership, basis = self.membership, introduction(self.settings, self.membership.stage, self._started)
+        return Standing(
+            basis.name,
+            basis.stage,
+            membership.cluster,
+            membership.generation,
+            membership.era,
+            used=self._used(),
+            joins=basis.joins,
+            started=basis.started,
+            url=self.etcd.url,
+            etcd=self.state,
+            serving=self.store.placed,
+            wants_turn=self._own_turn.locked(),
+            has_turn=self._has_turn,
+            snapshot=self.snapshot,
+            problem=self.problem,
+        )
+
+    @property
+    def quorum(self) -> bool:
+        return self.state is not None and self.state.quorum
+
+    @property
+    def fellows(self) -> list[Standing]:
+        """The other members that answered last."""
+        return rules.fellows(self.me, self.survey.others)
+
+    @property
+    def members(self) -> list[Standing]:
+        return [self.me, *self.fellows]
+
+    def rpc_addresses(self) -> dict[str, str]:
+        """Return the other voters with their RPC addresses; "" if unknown."""
+        known = self.membership.addresses | self.survey.addresses
+        return {name: known.get(name, "") for name in self.membership.voters if name != self.name}
+
+    async def roll_call(self) -> list[Standing]:
+        """Ask all servers, also the members that gossip has not heard of or takes for dead."""
+        return await self.survey.look(self.membership.addresses)
+
+    def record(self, membership: Membership) -> None:
+        """Raises OSError, and then changes nothing."""
+        if membership != self.membership:
+            self.directory.save(membership)
+            self.membership = membership
+
+    def report(self, problem: str) -> None:
+        """Say why this server can't use its store; "" if it can. Brief problems are not logged."""
+        now = time.monotonic()
+        if not self.problem:
+            self._problem_since = now
+        self.problem = problem
+        if problem != self._logged and now - self._problem_since >= _REPORTED_AFTER:
+            log.warning("%s", problem or "this server can use its store")
+            self._logged = problem
+
+    def warn(self, subject: str, warning: str) -> None:
+        """Say what is wrong with something; "" if nothing is."""
+        if warning and warning != self.warnings.get(subject):
+            log.warning("%s", warning)
+        self.warnings[subject] = warning
+
+    def wake(self) -> None:
+        """End the current or the next `pause`."""
+        self._woken.set()
+
+    async def pause(self, seconds: float) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self._woken.wait()
+        self._woken.clear()
+
+    @asynccontextmanager
+    async def turn(self) -> AsyncGenerator[None]:
+        """Wait until this member may be away for the block, and no other is. The members agree on that without etcd,
+        which takes no writes when it is full: each raises its flag, and then looks for those of the others."""
+        async with self._own_turn:
+            impatient = time.monotonic() + PATIENCE
+            try:
+                while True:
+                    await self.roll_call()
+                    complete = not rules.absent(self.membership, self.members) or time.monotonic() > impatient
+                    if complete and rules.is_next(self.me, self.fellows):
+                        self._has_turn = True
+                        await self.roll_call()
+                        if not any(fellow.has_turn for fellow in self.fellows):
+                            break
+                        self._has_turn = False
+                    await asyncio.sleep(random.uniform(HURRY, TICK / 2))
+                yield
+            finally:
+                self._has_turn = False
