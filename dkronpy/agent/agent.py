@@ -261,7 +261,7 @@ class Agent:
                 tasks = [needed(group, part(), part.__qualname__) for part in parts]
                 tasks.append(needed(group, self._join(), "join", asked=lambda: True))
                 if self._server is not None and (replication := self._server.replication) is not None:
-                    tasks.append(needed(group, replication.run(), "replication", asked=self._stop.is_set))
+                    tasks.append(needed(group, replication.run(), "replication"))
                 async with AsyncExitStack() as listeners:
                     await self._serve(group, listeners)
                 if self._leaving:

@@ -404,11 +404,7 @@ class Server:
             self._compare_clocks,
             self._run_catalog,
         ]
-        return [*parts, *optional, *([] if self._replicated is None else [self._replicate_history])]
-
-    async def _replicate_history(self) -> None:
-        assert self._dialer is not None and self._replicated is not None, "the server is open"
-        await self._replicated.run(self._dialer)
+        return [*parts, *optional]
 
     async def _watch_trigger_files(self) -> None:
         await self.mirror.loaded.wait()

@@ -38,7 +38,7 @@ class Seatholder:
     """`use` is given the open store once this server may use it, and `seated` is called when the voters change."""
 
     def __init__(
-        self, situation: Situation, roster: Roster, use: Callable[[Store], None], seated: Callable[[], None]
+        self, situation: Situation, roster: Roster, use: Callable[[Store], object], seated: Callable[[], None]
     ) -> None:
         self._here = situation
         self._roster = roster
@@ -150,8 +150,8 @@ class Seatholder:
                     )
                 case Denied(reason):
                     raise ReplicationError(f"this server can't join: {reason}")
-                case NotYet(reason):
-                    problem = reason
+                case reply:
+                    problem = reply.reason if isinstance(reply, NotYet) else problem
         here.report(self._down or problem)
         if rules.needs_detour(here.me, here.survey.others, here.membership):
             await self._detour.open()

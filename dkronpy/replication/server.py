@@ -111,7 +111,7 @@ class Replication:
             await here.etcd.program(membership)
 
     async def step_out(self, *, for_good: bool) -> None:
-        """Let `run` return, and prepare the other members for this server's stop."""
+        """Stay in this stage, and prepare the other members for this server's stop."""
         self._stopping = True
         self._interrupt()
         if self.here.membership.stage is Stage.MEMBER:
@@ -197,10 +197,12 @@ class Replication:
     # ---- the stages
 
     async def run(self) -> None:
-        """Work until `step_out`. Raises ReplicationError if this server can't be part of the cluster."""
+        """Work until cancelled. Raises ReplicationError if this server can't be part of the cluster."""
         stages = {Stage.NEW: self._find_store, Stage.ALONE: self._stay_alone, Stage.MEMBER: self._hold_seat}
         async with asyncio.TaskGroup() as group:
-            controlled = None
+            history, controlled = self._neighbours.history, None
+            if history is not None:
+                needed(group, history.run(self.here.survey.dialer), "the history")
             while not self._stopping:
                 if controlled is None and not self.alone:
                     controlled = needed(group, control.serve(self.here.directory, self._ask_to_recover), "control")
@@ -213,8 +215,7 @@ class Replication:
                 self._stage = None
                 if self._recovery is not None:
                     await self._recover(self._recovery)
-            if controlled is not None:
-                controlled.cancel()
+            await asyncio.Event().wait()  # the history goes on
 
     def _interrupt(self) -> None:
         """End the work of the current stage."""

@@ -47,8 +47,8 @@ def common_settings(settings: Settings) -> dict[str, str]:
 
 
 class Situation:
-    """`nodes` returns those that gossip knows, `keys` the cluster's keys, and `used` whether the store has anything that
-    somebody would miss."""
+    """`nodes` returns those that gossip knows, `keys` the cluster's keys, and `used` whether the store has anything
+    that somebody would miss."""
 
     def __init__(
         self, settings: Settings, nodes: Callable[[], Sequence[Member]], keys: Keys, used: Callable[[], bool]

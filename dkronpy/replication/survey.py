@@ -84,13 +84,15 @@ Reply = Stands | Seated | NotYet | Denied | Unseated
 
 
 class Survey:
-    """Asks the other servers. `members` returns the nodes that gossip knows. Set `dialer` first."""
+    """Asks the other servers. `members` returns the nodes that gossip knows."""
+
+    dialer: Dialer
+    """To be set before the first request."""
 
     def __init__(self, name: str, members: Callable[[], Sequence[Member]], keys: Keys) -> None:
         self._name = name
         self._members = members
         self._keys = keys
-        self.dialer: Dialer
         self.others: list[Standing] = []
         """The servers that answered the last `look`."""
         self.silent: list[str] = []

@@ -104,7 +104,7 @@ class EtcdProcess:
             with suppress(FileNotFoundError, ProcessLookupError, PermissionError):  # not ours, or gone
                 if os.readlink(f"/proc/{pid}/cwd") == here:
                     variables = os.fsdecode(Path(f"/proc/{pid}/environ").read_bytes()).split("\0")
-                    options = dict(variable.partition("=")[::2] for variable in variables)
+                    options = {name: value for name, _, value in (variable.partition("=") for variable in variables)}
                     if _MARK in options:
                         self._follow(int(pid), options)
                         return
