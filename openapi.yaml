@@ -721,6 +721,80 @@ paths:
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
         "421": {$ref: "#/components/responses/Misdirected"}
 
+  /v1/join-command:
+    get:
+      tags: [cluster]
+      operationId: joinCommand
+      x-needs: admin
+      summary: The command line that starts another node. It has the cluster's key, so the request is audited.
+      parameters:
+        - name: agent
+          in: query
+          description: For a node that only runs jobs, instead of a server.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: The command line, and what else the node needs.
+          content: {application/json: {schema: {$ref: "#/components/schemas/JoinCommand"}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
+  /v1/untagged:
+    get:
+      tags: [cluster]
+      operationId: untagged
+      x-needs: view-all
+      summary: The jobs that run more than once when a cluster of one node grows, because they have no tags.
+      responses:
+        "200":
+          description: The jobs, by name.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Untagged"}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+    post:
+      tags: [cluster]
+      operationId: chooseForUntagged
+      x-needs: admin
+      summary: Choose where these jobs run. That ends the alarm `untagged`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [run_on]
+              properties:
+                run_on:
+                  type: string
+                  enum: [one, all]
+                  description: "`one` gives each job the tag `dkron_server: true:1`. `all` leaves them on every node."
+                jobs:
+                  type: array
+                  nullable: true
+                  items: {type: string}
+                  description: With `one`, change only these jobs. They may be any without tags.
+      responses:
+        "200":
+          description: What was done. Repeat the request while `more` is true.
+          content: {application/json: {schema: {$ref: "#/components/schemas/UntaggedChoice"}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/Full"}
+
   /v1/keyring:
     get:
       tags: [cluster]
@@ -4343,6 +4417,19 @@ components:
           description: Variables in the environment of every run.
         updated_at: {type: string, format: date-time, nullable: true}
         updated_by: {type: string}
+    CommandLine:
+      type: object
+      description: A command line of `dkron`.
+      required: [environment, arguments]
+      properties:
+        environment:
+          type: object
+          additionalProperties: {type: string}
+          description: Variables to set. They hold the cluster's key, because other users can read the arguments of a process.
+        arguments:
+          type: array
+          items: {type: string}
+          description: The words after `dkron`.
     ConcurrencyGroup:
       type: object
       description: A concurrency group. Its lists only have the runs of jobs that your roles show.
@@ -4792,6 +4879,22 @@ components:
           description: As in `tags`.
         fires: {type: integer}
         first: {type: string, format: date-time}
+    JoinCommand:
+      type: object
+      description: How to start another node.
+      required: [command, same_machine, notes]
+      properties:
+        command: {$ref: '#/components/schemas/CommandLine'}
+        same_machine: {type: boolean, description: 'Whether the cluster only listens on loopback, so that the command is for the machine
+            of this server.'}
+        notes:
+          type: array
+          items: {type: string}
+          description: What else the new node needs, such as passwords and files.
+        restart:
+          allOf:
+          - {$ref: '#/components/schemas/CommandLine'}
+          description: 'With `same_machine`: how to start this server again so that other machines can join.'
     KeyReport:
       type: object
       description: The result of an operation on the keys of all nodes.
@@ -5450,6 +5553,41 @@ components:
         env:
           type: object
           additionalProperties: {type: string}
+    Untagged:
+      type: object
+      description: The jobs that run more than once when a cluster of one node grows.
+      required: [nodes, jobs]
+      properties:
+        nodes:
+          type: array
+          items: {type: string}
+          description: The nodes that are alive.
+        jobs:
+          type: array
+          items: {$ref: '#/components/schemas/UntaggedJob'}
+          description: With one node, all jobs without tags. With several, those from the time when there was one, unless somebody has chosen
+            `all` for them.
+    UntaggedChoice:
+      type: object
+      description: What a choice for jobs without tags has done.
+      required: [jobs, unchanged, more]
+      properties:
+        jobs:
+          type: array
+          items: {type: string}
+          description: The jobs that run once from now on, or with `all`, that stay on every node.
+        unchanged:
+          type: array
+          items: {$ref: '#/components/schemas/UntaggedJob'}
+          description: The jobs that `one` can't change.
+        more: {type: boolean, description: 'Whether there are too many jobs for one request, so that it has to be repeated.'}
+    UntaggedJob:
+      type: object
+      description: A job without tags that was made for a single node.
+      required: [name, obstacle]
+      properties:
+        name: {type: string}
+        obstacle: {type: string, description: 'Why `one` can''t change it, and what to do instead; else empty.'}
     UpcomingFire:
       type: object
       description: A job's next fire.

@@ -31,6 +31,7 @@ from dkronpy.api.history import HistoryRoutes, RetentionRoutes
 from dkronpy.api.imports import ImportRoutes, RestoreRoutes
 from dkronpy.api.job_json import JobJson
 from dkronpy.api.jobs import JobRoutes
+from dkronpy.api.joining import JoiningRoutes
 from dkronpy.api.last_day import LastDay
 from dkronpy.api.links import USE, LinkRoutes, is_use
 from dkronpy.api.monitoring import HealthRoutes, MetricsRoutes
@@ -108,6 +109,7 @@ def build(services: Services, job_json: JobJson) -> web.Application:
         RetentionRoutes(context),
         SourceRoutes(context),
         KeyringRoutes(context),
+        JoiningRoutes(context),
         overview,
         PeriodRoutes(context, last_days),
         HistoryRoutes(context),

@@ -15,6 +15,7 @@ from dkronpy.model.calendar import Calendar, CalendarRecord, CalendarRevision
 from dkronpy.model.notification import Alarm
 from dkronpy.model.options import Description
 from dkronpy.model.records import ClusterSettings, ConcurrencyGroup, Drain, Pause, SourceRecord
+from dkronpy.model.untagged import Growth
 
 # ---- The pause, the settings, and which nodes are drained.
 
@@ -176,6 +177,10 @@ class Alarms(Writer):
         """Make another server responsible for ending the alarm, because the one that raised it is gone."""
         await self._change(name, lambda alarm: msgspec.structs.replace(alarm, by=by))
 
+    async def reword(self, name: str, text: str) -> None:
+        """Bring the text of an alarm up to date. Nobody is notified of that."""
+        await self._change(name, lambda alarm: msgspec.structs.replace(alarm, text=text))
+
     async def end(self, name: str, text: str = "") -> None:
         """Record that the fault is over, with a new text of one sentence if the old one no longer holds."""
         words = {"text": text, "title": text} if text else {}
@@ -184,6 +189,27 @@ class Alarms(Writer):
     async def _change(self, name: str, change: Callable[[Alarm], Alarm]) -> None:
         """Change an alarm that is open."""
         await self._update(self._keys.alarm, name, lambda old: old if old is None or old.ended else change(old))
+
+    async def note_alone(self, created: int) -> None:
+        """Record that the jobs created up to this time (ns) have been in a cluster of one node."""
+
+        def make(old: Growth | None) -> Growth:
+            return Growth(created) if old is None else Growth(max(old.alone, created), old.accepted)
+
+        await self._update(self._keys.growth, None, make)
+
+    async def accept_untagged(self, created: int, *, by: str) -> None:
+        """Raise no alarm about the jobs without tags that were created up to this time (ns)."""
+
+        def make(old: Growth | None) -> Growth:
+            return Growth(0, created) if old is None else Growth(old.alone, max(old.accepted, created))
+
+        await self._update(
+            self._keys.growth,
+            None,
+            make,
+            lambda _, __: self._audit(by, Action.CHANGED, ObjectKind.SETTINGS, detail="untagged: all"),
+        )
 
 
 # ---- Descriptions of the executors that packages on some nodes have, for the servers that lack these packages.

@@ -36,6 +36,7 @@ from dkronpy.model.records import (
     SourceRecord,
     TriggerRecord,
 )
+from dkronpy.model.untagged import Growth
 
 # ---- The forms of keys. Each class builds and parses one form; `Keys` uses them to declare each kind of record.
 
@@ -192,6 +193,7 @@ class Keys:
         self.executor = Named(root, "executors", Description)
         self.notification = Named(root, "notifications", Notification)
         self.alarm = Quoted(root, "alarms", Alarm)
+        self.growth = Single(root, "growth", Growth)
         self.audit_entry = Named(root, "activity", AuditEntry)
         self.epoch = Single(root, "leader/epoch", Epoch)
         self.edit = Numbered(root, "edits", Edit, mirrored=False)

@@ -44,6 +44,7 @@ SECTIONS: Final = {
         "watch": "watch",
         "activity": "activity",
         "members": "cluster",
+        "cluster": "servers",
         "node": "nodes",
         "leave": "cluster",
         "pause": "cluster",

@@ -38,6 +38,7 @@ if TYPE_CHECKING:
         ChangedChannel,
         Channel,
         ClusterSettings,
+        CommandLine,
         ConcurrencyGroup,
         Day,
         ExcludedTime,
@@ -51,6 +52,7 @@ if TYPE_CHECKING:
         GraphParent,
         GroupUse,
         Job,
+        JoinCommand,
         KeyReport,
         Link,
         Member,
@@ -70,6 +72,9 @@ if TYPE_CHECKING:
         Subject,
         Token,
         Trigger,
+        Untagged,
+        UntaggedChoice,
+        UntaggedJob,
     )
 
 __all__ = [
@@ -86,6 +91,7 @@ __all__ = [
     "Client",
     "ClientError",
     "ClusterSettings",
+    "CommandLine",
     "ConcurrencyGroup",
     "Conflict",
     "Day",
@@ -101,6 +107,7 @@ __all__ = [
     "GraphParent",
     "GroupUse",
     "Job",
+    "JoinCommand",
     "KeyReport",
     "Link",
     "Member",
@@ -125,6 +132,9 @@ __all__ = [
     "Trigger",
     "Unavailable",
     "Unreachable",
+    "Untagged",
+    "UntaggedChoice",
+    "UntaggedJob",
     "Untrusted",
 ]
 

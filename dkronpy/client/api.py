@@ -32,6 +32,7 @@ if TYPE_CHECKING:
         Folder,
         GraphJob,
         Job,
+        JoinCommand,
         KeyReport,
         Link,
         Member,
@@ -47,6 +48,8 @@ if TYPE_CHECKING:
         Session,
         Token,
         Trigger,
+        Untagged,
+        UntaggedChoice,
     )
 
 DEFAULT_URL: Final = "http://127.0.0.1:8080"
@@ -545,6 +548,19 @@ class Client:
     def peers(self) -> list[Peer]:
         """Return the servers that take part in the election, as this server sees them."""
         return self._ask("GET", "/v1/raft/peers")
+
+    def join_command(self, *, agent: bool = False) -> JoinCommand:
+        """Return how to start another server, or an `agent` that only runs jobs. It includes the cluster's key."""
+        return self._ask("GET", "/v1/join-command", query={"agent": "true"} if agent else {})
+
+    def untagged(self) -> Untagged:
+        """Return the jobs that run more than once when a cluster of one node grows, because they have no tags."""
+        return self._ask("GET", "/v1/untagged")
+
+    def choose_for_untagged(self, run_on: str, jobs: Sequence[str] = ()) -> UntaggedChoice:
+        """Let these jobs run on `one` server each, or accept that they run on `all` nodes. With `one`, `jobs` may name
+        which to change. Repeat the call while the result has `more`."""
+        return self._ask("POST", "/v1/untagged", body={"run_on": run_on, "jobs": list(jobs)})
 
     def keys(self) -> KeyReport:
         """Return the gossip keys of all nodes. Needs a token with the scope `write`."""

@@ -171,6 +171,15 @@ class ClusterSettings(TypedDict):
     updated_by: str
 
 
+class CommandLine(TypedDict):
+    """A command line of `dkron`."""
+
+    environment: dict[str, str]
+    """Variables to set. They hold the cluster's key, because other users can read the arguments of a process."""
+    arguments: list[str]
+    """The words after `dkron`."""
+
+
 class ConcurrencyGroup(TypedDict):
     """A concurrency group. Its lists only have the runs of jobs that your roles show."""
 
@@ -478,6 +487,18 @@ class Job(TypedDict):
     """The median duration of the last five successful runs. Null until there were five."""
 
 
+class JoinCommand(TypedDict):
+    """How to start another node."""
+
+    command: CommandLine
+    same_machine: bool
+    """Whether the cluster only listens on loopback, so that the command is for the machine of this server."""
+    notes: list[str]
+    """What else the new node needs, such as passwords and files."""
+    restart: NotRequired[CommandLine]
+    """With `same_machine`: how to start this server again so that other machines can join."""
+
+
 class KeyReport(TypedDict):
     """The result of an operation on the keys of all nodes."""
 
@@ -780,3 +801,32 @@ class Trigger(TypedDict):
     triggered_at: str | None
     """When it was asked for."""
     env: dict[str, str]
+
+
+class Untagged(TypedDict):
+    """The jobs that run more than once when a cluster of one node grows."""
+
+    nodes: list[str]
+    """The nodes that are alive."""
+    jobs: list[UntaggedJob]
+    """With one node, all jobs without tags. With several, those from the time when there was one, unless somebody has
+    chosen `all` for them."""
+
+
+class UntaggedChoice(TypedDict):
+    """What a choice for jobs without tags has done."""
+
+    jobs: list[str]
+    """The jobs that run once from now on, or with `all`, that stay on every node."""
+    unchanged: list[UntaggedJob]
+    """The jobs that `one` can't change."""
+    more: bool
+    """Whether there are too many jobs for one request, so that it has to be repeated."""
+
+
+class UntaggedJob(TypedDict):
+    """A job without tags that was made for a single node."""
+
+    name: str
+    obstacle: str
+    """Why `one` can't change it, and what to do instead; else empty."""

@@ -6,6 +6,7 @@ import base64
 import hashlib
 import re
 from collections.abc import Container, Sequence
+from enum import StrEnum
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -37,6 +38,19 @@ from dkronpy.model.parameter import Parameter, given
 from dkronpy.model.records import TriggerRecord
 from dkronpy.model.scalars import as_json
 from dkronpy.model.units import SECOND, parse_duration
+
+# ---- The body of a request that says where jobs without tags run.
+
+
+class Placement(StrEnum):
+    ONE = "one"
+    ALL = "all"
+
+
+class UntaggedRequest(Document, frozen=True, gc=False, omit_defaults=True):
+    run_on: Annotated[Placement, CHOICE]
+    jobs: List[Name] = ()
+
 
 # ---- The body of a request that creates or changes many jobs.
 

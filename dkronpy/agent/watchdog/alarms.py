@@ -19,6 +19,7 @@ from dkronpy.model.notification import OWNER, Alarm, Notification
 from dkronpy.model.records import Pause
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND
+from dkronpy.model.untagged import ALARM as UNTAGGED
 from dkronpy.notify.message import one_line
 from dkronpy.store.contract import StoreError
 
@@ -37,12 +38,13 @@ WITHIN: Final = 10.0
 class Fault(msgspec.Struct, frozen=True):
     """What is wrong now. `title` says so in one sentence, which names no job and becomes the subject of a mail.
     `details` say what that means and what to do. It becomes an alarm after `patience` seconds. `node` is the node that
-    is away, if that is the fault."""
+    is away, if that is the fault. With `live`, the text of the alarm follows the details when they change."""
 
     title: str
     details: str
     patience: float = 0.0
     node: str = ""
+    live: bool = False
 
     @property
     def text(self) -> str:
@@ -132,6 +134,8 @@ class AlarmKeeper:
             await self._write(self._alarms.begin(name, alarm))
         elif raised.by != self._name and raised.by not in self._alive():
             await self._write(self._alarms.take_over(name, self._name))
+        elif fault.live and raised.text != fault.text:
+            await self._write(self._alarms.reword(name, fault.text))
 
     async def _write(self, writing: Coroutine[Any, Any, None]) -> None:
         try:
@@ -156,12 +160,13 @@ LONG_PAUSE: Final = 86400 * SECOND
 
 _NAMED: Final = 5
 """How many jobs or owners a message names."""
+_NAMED_UNTAGGED: Final = 20
 _UNHEARD: Final = (
     "Until that is repaired, some people may not hear of jobs that fail. Messages that wait are sent within an hour "
     "after the repair."
 )
 
-OF_LEADER: Final = frozenset({"channel", "history", "node", "node-clock", "pause", "server"})
+OF_LEADER: Final = frozenset({"channel", "history", "node", "node-clock", "pause", "server", UNTAGGED})
 """The kinds of alarms that only the leader raises."""
 
 
@@ -288,6 +293,17 @@ def overdue_fires(leader: str, fires: Mapping[str, int]) -> Fault:
     )
 
 
+def multiplied_jobs(names: Sequence[str]) -> Fault:
+    """Return the fault that these jobs, which were made for a single node, run on several."""
+    return Fault(
+        "Jobs without tags now run more than once.",
+        f"The cluster has grown from one node, and every node runs them: {_some(names, _NAMED_UNTAGGED)}. "
+        'To run each on one server, enter "dkron cluster untagged one". '
+        'To keep them on every node, enter "dkron cluster untagged all".',
+        live=True,
+    )
+
+
 def cut_off(server: str) -> Fault:
     """Return the fault that a server sees neither the store nor a leader, although there is one."""
     return Fault(
@@ -307,10 +323,10 @@ def no_leader(*reasons: str) -> Fault:
     )
 
 
-def _some(names: Sequence[str]) -> str:
+def _some(names: Sequence[str], most: int = _NAMED) -> str:
     """Return the first names, and how many more there are."""
-    more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
-    return ", ".join(names[:_NAMED]) + more
+    more = f" and {len(names) - most} more" if len(names) > most else ""
+    return ", ".join(names[:most]) + more
 
 
 def _time(ns: int) -> str:

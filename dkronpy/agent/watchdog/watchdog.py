@@ -25,6 +25,7 @@ from dkronpy.agent.watchdog.alarms import (
     overdue_fires,
     server_faults,
 )
+from dkronpy.agent.watchdog.growth import GrowthWatcher, was_alone
 from dkronpy.agent.watchdog.standstill import Standstill, StandstillReporter
 from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.mirror import Mirror, Versioned
@@ -258,6 +259,13 @@ class Watchdog:
             broadcast=broadcast,
             now=around.now,
         )
+        self._growth = GrowthWatcher(
+            around.mirror,
+            alarms,
+            nodes=around.nodes,
+            leading=around.leading,
+            alone_before=was_alone(around.settings.backend, around.settings.data_dir),
+        )
         self._epoch = 0
         self._commit = 0
         self._committed = 0.0
@@ -270,6 +278,7 @@ class Watchdog:
     async def run(self) -> None:
         """Watch until cancelled."""
         await self._around.mirror.loaded.wait()
+        self._growth.start()
         async with asyncio.TaskGroup() as group:
             needed(group, self._check_fires(), "the check for overdue fires")
             needed(group, self._keep_alarms(), "the alarms")
@@ -302,6 +311,7 @@ class Watchdog:
     async def _keep_alarms(self) -> None:
         while True:
             if self._around.mirror.healthy:
+                await self._growth.record(time.monotonic())
                 await self._keeper.check(self._faults(), time.monotonic())
             await asyncio.sleep(INTERVAL)
 
@@ -324,6 +334,7 @@ class Watchdog:
             around.now(),
         )
         faults |= failing_channels(notification.value for notification in mirror.notifications.values())
+        faults |= self._growth.faults()
         recently = time.monotonic() - CALLED
         faults |= {f"server/{name}": cut_off(name) for name, at in self._standstill.cut_off.items() if at > recently}
         leader, overdue = around.leader(), self._overdue()

@@ -10,6 +10,7 @@ from aiohttp.test_utils import TestClient, TestServer
 
 from dkronpy.catalog.keys import encode
 from dkronpy.config import Scope, Token
+from dkronpy.gossip.gossip import KeyReport
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.records import Cursor
 from dkronpy.store.contract import Put
@@ -17,7 +18,7 @@ from tests.integration.api.conftest import NOW, SECOND, job, recorded
 from tests.support.api_node import NODE, ApiNode, FakeKeyring, api_node
 from tests.support.operations import specification
 
-SECRETS_HANDED_OUT = {"keyring", "pingUrl"}
+SECRETS_HANDED_OUT = {"joinCommand", "keyring", "pingUrl"}
 """Operations that change nothing but return a secret."""
 OF_SESSIONS = {"endSession", "signOut", "endedAtProvider"}
 """Operations whose acts `test_sign_in.py` checks."""
@@ -40,6 +41,7 @@ STEPS: list[tuple[str, str, str, Any, tuple[str, str, str]]] = [
     ("patchNamedJob", "PATCH", "/v1/jobs", {"name": "a", "retries": 1}, ("changed", "job", "a")),
     ("replaceJob", "PUT", "/v1/jobs/a", job("a", retries=2), ("changed", "job", "a")),
     ("patchJob", "PATCH", "/v1/jobs/a", {"retries": 3}, ("changed", "job", "a")),
+    ("chooseForUntagged", "POST", "/v1/untagged", {"run_on": "all"}, ("changed", "settings", "")),
     ("toggleJob", "POST", "/v1/jobs/a/toggle", None, ("disabled", "job", "a")),
     ("runJobShort", "POST", "/v1/jobs/a", None, ("ran", "run", "a")),
     ("runJob", "POST", "/v1/jobs/a/run", {"at": "2030-01-01T00:00:00Z"}, ("ran", "run", "a")),
@@ -77,6 +79,7 @@ STEPS: list[tuple[str, str, str, Any, tuple[str, str, str]]] = [
     ("drain", "POST", f"/v1/nodes/{NODE}/drain", None, ("drained", "node", NODE)),
     ("undrain", "POST", f"/v1/nodes/{NODE}/undrain", None, ("undrained", "node", NODE)),
     ("keyring", "GET", "/v1/keyring", None, ("read", "keyring", "")),
+    ("joinCommand", "GET", "/v1/join-command", None, ("read", "keyring", "")),
     ("installKey", "POST", "/v1/keyring/install", KEY, ("created", "keyring", "")),
     ("useKey", "POST", "/v1/keyring/use", KEY, ("used", "keyring", "")),
     ("removeKey", "POST", "/v1/keyring/remove", KEY, ("deleted", "keyring", "")),
@@ -103,7 +106,7 @@ def test_every_route_that_writes_is_tried() -> None:
 async def test_every_route_that_writes_leaves_an_act(tmp_path: Path) -> None:
     token = Token(Scope.WRITE, "anna", hashlib.sha256(b"write-secret").digest())
     async with api_node(tmp_path, tokens=(token,)) as node, TestClient(TestServer(node.app)) as api:
-        node.now, node.cluster.keys = NOW, FakeKeyring()
+        node.now, node.cluster.keys = NOW, FakeKeyring(KeyReport(1, 1, primary={KEY["key"]: 1}))
         await node.write(Put(node.keys.cursor(), encode(Cursor(2 * NOW))))
         running = Execution("a", NOW, 1, NODE, State.RUNNING, decided=NOW)
         known = {"flying": running.id}

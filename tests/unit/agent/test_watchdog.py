@@ -28,7 +28,7 @@ class World:
         )
         metrics = SimpleNamespace(lead=self.lead)
         surroundings = Surroundings(
-            settings=cast(Any, SimpleNamespace(node_name="s1", data_dir=folder, heartbeat_url="")),
+            settings=cast(Any, SimpleNamespace(node_name="s1", data_dir=folder, heartbeat_url="", backend="etcd")),
             mirror=cast(Any, self.mirror),
             history=cast(Any, None),
             metrics=cast(Any, metrics),

@@ -26,6 +26,7 @@ OTHERS = {
     "dkron backup": "works on a store: tests/unit/cli/test_backup.py",
     "dkron restore": "works on a store: tests/unit/cli/test_backup.py",
     "dkron check": "speaks as Nagios' plugins do: test_check.py",
+    "dkron cluster join-command": "one line: test_joining.py",
     "dkron completion": "scripts: test_views.py",
     "dkron config check": "dsari's: its own tests",
     "dkron config dump": "dsari's: its own tests",
@@ -258,6 +259,7 @@ COMMANDS: dict[str, tuple[tuple[str, ...], dict[tuple[str, str], Any]]] = {
     "channel set": (("ops", "--mail", "ops@example.com"), {("PUT", "/v1/channels/ops"): CHANNEL}),
     "channel show": (("ops",), {("GET", "/v1/channels/ops"): CHANNEL}),
     "channel test": (("ops",), {("POST", "/v1/channels/ops/test"): CHANNEL}),
+    "cluster untagged": ((), {("GET", "/v1/untagged"): {"jobs": [{"name": "backup", "obstacle": ""}]}}),
     "execution kill": (
         ("backup", ID),
         {("POST", f"/v1/jobs/backup/executions/{ID}/kill"): {"id": ID, "state": "running"}},

@@ -1,0 +1,29 @@
+"""The line of `dkron cluster join-command` starts a node, and nobody learns of jobs without tags by a doubled run."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable
+from pathlib import Path
+
+from tests.support import forked
+from tests.support.processes import HOST, Agent, until
+
+
+def test_a_second_node_joins(agent: Agent, make_agent: Callable[..., Agent]) -> None:
+    def dkron(*words: str) -> str:
+        ended = forked.run(["dkronpy", *words, "--api", f"http://{HOST}:{agent.port}"], {})
+        assert ended.returncode == 0, ended.stderr
+        return ended.stdout
+
+    words = shlex.split(dkron("cluster", "join-command", "--agent"))
+    options = words[words.index("agent") + 1 :]
+    agent.job("backup", "true")
+    make_agent("second", options=options, data=Path(options[options.index("--data-dir") + 1])).launch()
+    until(lambda: agent.get("/v1/overview")["alarms"], 90, "there is an alarm")
+    status = dkron("status")
+    assert "every node runs them: backup." in status
+    assert "dkron cluster untagged one" in status
+    dkron("cluster", "untagged", "one")
+    assert agent.get("/v1/overview")["alarms"] == []
+    assert agent.get("/v1/jobs/backup")["tags"] == {"dkron_server": "true:1"}
