@@ -138,6 +138,7 @@ _KINDS: Final = {
     "calendars": (ObjectKind.CALENDAR, "calendar"),
     "channels": (ObjectKind.CHANNEL, "channel"),
     "groups": (ObjectKind.GROUP, "group"),
+    "join-command": (ObjectKind.KEYRING, ""),
     "keyring": (ObjectKind.KEYRING, ""),
     "leave": (ObjectKind.NODE, ""),
     "links": (ObjectKind.LINK, "job"),
@@ -150,6 +151,7 @@ _KINDS: Final = {
     "settings": (ObjectKind.SETTINGS, ""),
     "tokens": (ObjectKind.TOKEN, "token"),
     "unpause": (ObjectKind.SCHEDULING, ""),
+    "untagged": (ObjectKind.SETTINGS, ""),
 }
 """By the part of the path that follows `/v1`: what the request is about, and the part that names it. All others are
 about jobs."""

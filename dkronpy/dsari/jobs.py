@@ -17,6 +17,7 @@ from dkronpy.model.fields import SpecError
 from dkronpy.model.job import Concurrency, Hash, Job
 from dkronpy.model.names import RECEIVERS, Names, is_made_from, name_for, told
 from dkronpy.model.units import SECOND, format_duration
+from dkronpy.model.untagged import ANY_SERVER
 from dkronpy.planning.targeting import JOB_GROUP
 from dkronpy.schedule.hashing import earlier_weekday
 
@@ -45,8 +46,6 @@ def unique_names(config: DsariConfig, stored: Iterable[Job] = ()) -> dict[str, s
 
 # ---- Their definitions.
 
-ANY_SERVER: Final = {"dkron_server": "true:1"}
-"""The default tags: a job without tags runs on any one server, because dsari runs it on one machine."""
 _KEYS: Final = {
     "schedule": "schedule",
     "timezone": "schedule_timezone",
@@ -139,6 +138,7 @@ def _document(name: str, job: DsariJob, config: DsariConfig) -> dict[str, Any]:
         "schedule": job.schedule or "@manually",
         "timezone": job.timezone,
         "hash": Hash.DSARI.value,
+        # By default on any one server, because dsari runs a job on one machine.
         "tags": {} if "tags" in config.extra or "tags" in job.extra else ANY_SERVER,
         "concurrency": Concurrency.ALLOW if job.concurrent else Concurrency.QUEUE_NEWEST,
         "concurrency_groups": list(job.groups),
