@@ -436,6 +436,24 @@ paths:
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
         "421": {$ref: "#/components/responses/Misdirected"}
 
+  /v1/nodes/{node}:
+    parameters: [{$ref: "#/components/parameters/Node"}]
+    delete:
+      tags: [cluster]
+      operationId: removeNode
+      x-needs: admin
+      summary: Remove a node that is gone for good. It counts as left, and a server loses its seat in an embedded store.
+      responses:
+        "204":
+          description: The node is removed.
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
   /v1/nodes/{node}/drain:
     parameters: [{$ref: "#/components/parameters/Node"}]
     post:
@@ -716,6 +734,21 @@ paths:
         "200":
           description: The servers, by name.
           content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Peer"}}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+
+  /v1/store:
+    get:
+      tags: [cluster]
+      operationId: store
+      x-needs: view-all
+      summary: The kind of store, and the servers that keep an embedded one.
+      responses:
+        "200":
+          description: The store, as this server sees it.
+          content: {application/json: {schema: {$ref: "#/components/schemas/ClusterStore"}}}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "405": {$ref: "#/components/responses/MethodNotAllowed"}

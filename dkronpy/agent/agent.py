@@ -39,7 +39,8 @@ from dkronpy.model.member import Member, Peer
 from dkronpy.node import leader_session
 from dkronpy.node.limits import Limits, refused_executor
 from dkronpy.node.node import Node
-from dkronpy.replication.files import ReplicationError
+from dkronpy.replication.files import Membership, ReplicationError
+from dkronpy.replication.rules import Standing
 from dkronpy.rpc import tls as rpc
 from dkronpy.rpc.dialer import Dialer, open_session
 from dkronpy.runner.protocol import RunnerError
@@ -141,6 +142,7 @@ class Agent:
                 lambda: self._gossip.rejection,
             )
             self._watchdog = self._server.watchdog(self._faults, self._certificates.expiring, self._gossip.event)
+        self._replication = None if self._server is None else self._server.replication
 
     # ---- the cluster, for the API
 
@@ -161,13 +163,22 @@ class Agent:
     def peers(self) -> Sequence[Peer]:
         return [] if self._server is None else self._server.peers()
 
+    def store_members(self) -> tuple[Membership, Sequence[Standing]]:
+        replication = self._replication
+        return (Membership(), []) if replication is None else (replication.here.membership, replication.here.members)
+
+    async def remove(self, name: str) -> None:
+        if self._replication is not None:
+            await self._replication.remove(name)
+        self._gossip.force_leave(name)
+
     def keyring(self) -> Keyring | None:
         return None if self.settings.encrypt is None else self._gossip
 
     def _members_changed(self) -> None:
         self._changed.set()
-        if self._server is not None and self._server.replication is not None:
-            self._server.replication.here.wake()
+        if self._replication is not None:
+            self._replication.here.wake()
 
     def _hear(self, event: str, payload: bytes) -> None:
         """Handle a gossip event."""
@@ -258,10 +269,10 @@ class Agent:
                 parts += self._certificates.parts()
                 if self._server is not None and self._watchdog is not None:
                     parts += [*self._server.parts(), self._watchdog.run]
+                if self._replication is not None:
+                    parts.append(self._replication.run)
                 tasks = [needed(group, part(), part.__qualname__) for part in parts]
                 tasks.append(needed(group, self._join(), "join", asked=lambda: True))
-                if self._server is not None and (replication := self._server.replication) is not None:
-                    tasks.append(needed(group, replication.run(), "replication"))
                 async with AsyncExitStack() as listeners:
                     await self._serve(group, listeners)
                 if self._leaving:
@@ -289,8 +300,8 @@ class Agent:
             await self._until_stopped()
         else:
             await self._serve_cluster(self._server, group, listeners)
-            if self._server.replication is not None:
-                await self._server.replication.step_out(for_good=self._leaving)
+            if self._replication is not None:
+                await self._replication.step_out(for_good=self._leaving)
         self._node.detach(self._node.session)
         await self._node.end_executions()
 
@@ -318,7 +329,7 @@ class Agent:
         ready = group.create_task(server.ready(), name="load")
         either = [ready, group.create_task(self._stop.wait(), name="stop")]
         async with AsyncExitStack() as meanwhile:
-            if (replication := server.replication) is not None and not replication.alone:
+            if (replication := self._replication) is not None and not replication.alone:
                 app = waiting_app(lambda: replication.fault() or "this server is starting")
                 await listen(meanwhile, app, self.settings.http_host, self.settings.http_port, self._certificates.api)
                 await asyncio.wait(either, timeout=WAITING, return_when=asyncio.FIRST_COMPLETED)

@@ -47,6 +47,7 @@ from dkronpy.api.schedules import HeatmapRoutes, ScheduleRoutes, ZoneRoutes
 from dkronpy.api.secrets import SecretRoutes
 from dkronpy.api.sign_in.people import address_of
 from dkronpy.api.sign_in.routes import SignInRoutes
+from dkronpy.api.servers import ServerRoutes
 from dkronpy.api.streams import Streams
 from dkronpy.catalog.job_names import find_job
 from dkronpy.catalog.mirror import Mirror
@@ -110,6 +111,7 @@ def build(services: Services, job_json: JobJson) -> web.Application:
         SourceRoutes(context),
         KeyringRoutes(context),
         JoiningRoutes(context),
+        ServerRoutes(context),
         overview,
         PeriodRoutes(context, last_days),
         HistoryRoutes(context),

@@ -26,6 +26,8 @@ from dkronpy.model.member import Member, Peer
 from dkronpy.model.records import SourceReport
 from dkronpy.notify.messenger import Messenger
 from dkronpy.planning.exclusions import Exclusions
+from dkronpy.replication.files import Membership
+from dkronpy.replication.rules import Standing
 
 # ---- The parts of the agent that the API uses.
 
@@ -59,6 +61,14 @@ class Cluster(Protocol):
 
     def peers(self) -> Sequence[Peer]:
         """Return the servers that take part in the election."""
+        ...
+
+    def store_members(self) -> tuple[Membership, Sequence[Standing]]:
+        """Return what this server knows of its embedded store, and the members that answer."""
+        ...
+
+    async def remove(self, name: str) -> None:
+        """Remove a node that is gone. Raises ReplicationError and StoreError."""
         ...
 
     def keyring(self) -> Keyring | None:

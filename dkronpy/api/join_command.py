@@ -15,7 +15,7 @@ import msgspec
 
 from dkronpy.config import Address, Backend, Settings
 from dkronpy.config.keys import Key, ValueKind
-from dkronpy.config.settings import GOSSIP_PORT, HTTP_PORT, KEYS, RPC_PORT
+from dkronpy.config.settings import GOSSIP_PORT, HTTP_PORT, KEYS, RPC_PORT, etcd_port_for
 from dkronpy.model.member import Member
 from dkronpy.model.retention import NO_LIMIT
 from dkronpy.model.units import format_duration, format_size
@@ -75,7 +75,6 @@ _USER_PASSWORD: Final = re.compile(r"(://[^/:@]*):[^/]*@")
 _SECRET_OPTION: Final = re.compile(r"(?<=[?&])[^=&]*(?:password|authMechanismProperties)=[^&]*&?", re.IGNORECASE)
 _FILE_OPTION: Final = re.compile(r"[?&][^=&]+=(/[^&]+)")
 _LOOPBACK: Final = re.compile(r"(?:^|[/@,])(?:localhost|127(?:\.\d+){3}|\[::1\])(?:[:/,]|$)")
-_ETCD_ABOVE_RPC: Final = 1000
 _TRIES: Final = 100
 
 
@@ -199,7 +198,7 @@ def _everywhere(host: str, port: int) -> Address:
 def _advice(settings: Settings, *, agent: bool) -> Iterator[str]:
     ports = [f"{settings.bind_port or GOSSIP_PORT} (TCP and UDP)", str(settings.rpc_port or RPC_PORT)]
     if not agent and settings.backend is Backend.EMBEDDED:
-        ports.append(str((settings.rpc_port or RPC_PORT) + _ETCD_ABOVE_RPC))
+        ports.append(str(settings.etcd_port))
     yield f"The machines must reach each other at the ports {', '.join(ports)}."
     yield "The node takes its machine's name, and keeps its data in ./dkron.data; see --node-name and --data-dir."
     if ":" in settings.advertise_host:
@@ -219,7 +218,7 @@ def _beside(settings: Settings, nodes: Sequence[Member], *, agent: bool) -> list
         gossip = Address(settings.advertise_host, (settings.bind_port or GOSSIP_PORT) + number - 1)
         http = Address(settings.http_host, (settings.http_port or HTTP_PORT) + number - 1)
         rpc = (settings.rpc_port or RPC_PORT) + number - 1
-        addresses = [gossip, http, Address(gossip.host, rpc), Address(gossip.host, rpc + _ETCD_ABOVE_RPC)]
+        addresses = [gossip, http, Address(gossip.host, rpc), Address(gossip.host, etcd_port_for(rpc))]
         if name in taken or data_dir.exists() or not all(map(_is_free, addresses)):
             continue
         arguments = ["--node-name", name, "--data-dir", str(data_dir), "--bind-addr", str(gossip)]

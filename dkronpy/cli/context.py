@@ -112,6 +112,15 @@ class Context:
             if (since := client.stale_since) is not None:
                 self.note(f"dkron: {client.url} can't reach its store; this is the state at {show_time(since)}")
 
+    def confirm(self, question: str) -> None:
+        """Ask on the terminal. Raises CommandError unless the answer is yes."""
+        if not sys.stdin.isatty():
+            raise CommandError("there is no terminal to ask on: add --yes", Exit.USAGE)
+        sys.stderr.write(f"{question} [y/N] ")
+        sys.stderr.flush()
+        if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+            raise CommandError("nothing was done", Exit.USAGE)
+
     def note(self, text: str) -> None:
         """Print a message that is not part of the result to standard error."""
         sys.stderr.write(f"{text}\n")

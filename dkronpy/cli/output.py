@@ -90,7 +90,7 @@ class Listing(NamedTuple):
 
 _STYLES = {
     **dict.fromkeys(("success", "alive", "created", "finished", "sent"), "green"),
-    **dict.fromkeys(("failed", "timed_out", "lost", "refused", "conflict"), "red"),
+    **dict.fromkeys(("failed", "timed_out", "lost", "refused", "conflict", "unavailable"), "red"),
     **dict.fromkeys(("partially_failed", "skipped", "missed", "leaving", "changed", "kept", "held"), "yellow"),
     **dict.fromkeys(("running", "dispatched", "queued", "waiting"), "cyan"),
     **dict.fromkeys(("disabled", "left", "unchanged"), "dim"),

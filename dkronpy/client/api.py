@@ -22,6 +22,7 @@ if TYPE_CHECKING:
         ChangedChannel,
         Channel,
         ClusterSettings,
+        ClusterStore,
         ConcurrencyGroup,
         Day,
         ExcludedTime,
@@ -548,6 +549,14 @@ class Client:
     def peers(self) -> list[Peer]:
         """Return the servers that take part in the election, as this server sees them."""
         return self._ask("GET", "/v1/raft/peers")
+
+    def store(self) -> ClusterStore:
+        """Return the kind of store, and the servers that keep an embedded one."""
+        return self._ask("GET", "/v1/store")
+
+    def remove_node(self, node: str) -> None:
+        """Remove a node that is gone for good. A server loses its seat in an embedded store."""
+        self._ask("DELETE", f"/v1/nodes/{quote(node, safe='')}")
 
     def join_command(self, *, agent: bool = False) -> JoinCommand:
         """Return how to start another server, or an `agent` that only runs jobs. It includes the cluster's key."""

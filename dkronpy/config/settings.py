@@ -54,10 +54,9 @@ def _default_advertise(data: dict[str, Any]) -> Address:
     return Address(reachable_ip() or bind.host, bind.port) if bind.unspecified else bind
 
 
-def _default_etcd_port(data: dict[str, Any]) -> int:
-    """Follow the RPC port, so that several servers on one machine need no further option."""
-    port: int = data.get("rpc_port", RPC_PORT)
-    return port + 1000 if port + 1000 <= 65535 else port - 1000
+def etcd_port_for(rpc_port: int) -> int:
+    """Return the default port of etcd. It follows that of RPC, so that servers on one machine need no more options."""
+    return rpc_port + 1000 if rpc_port + 1000 <= 65535 else rpc_port - 1000
 
 
 def _parse_advertise(value: Any, info: ValidationInfo) -> Any:
@@ -127,7 +126,7 @@ class Settings(SignInSettings, NotificationSettings):
         int,
         values.whole(1, 65535),
         About(Group.NETWORK, "PORT", "where a server's own etcd listens for those of the others", "rpc-port + 1000"),
-    ] = Field(default_factory=_default_etcd_port)
+    ] = Field(default_factory=lambda data: etcd_port_for(data["rpc_port"] or RPC_PORT))
 
     http_token_file: Annotated[
         Path | None,

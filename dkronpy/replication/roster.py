@@ -103,20 +103,18 @@ class Roster:
 
     # ---- leaving
 
-    async def remove(self, name: str) -> bool:
-        """Remove a server that is gone. Return whether it was a member. Raises ReplicationError."""
+    async def remove(self, name: str) -> None:
+        """Remove a server that is gone, if it is a member. Raises ReplicationError."""
         here = self._here
         async with self._changing:
             seat = next((seat for seat in await self._current() if seat.name == name), None)
             if name in [member.name for member in here.members]:
                 raise ReplicationError(f"{name} is running: stop it first, or use dkron leave --node {name}")
             if seat is None:
-                return False
+                return
             await here.etcd.client.remove(seat)
             await self.refresh(agreed=True)
         log.warning("%s was removed from the cluster", name)
-        here.wake()
-        return True
 
     async def step_out(self, *, for_good: bool) -> None:
         """Give up this server's seat before it stops, if it leaves `for_good` or is one of two: the other one would

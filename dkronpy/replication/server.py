@@ -150,15 +150,14 @@ class Replication:
         risk = rules.risk(here.membership, here.members) if here.quorum else ""
         return [warning for warning in (risk, *here.warnings.values()) if warning]
 
-    async def remove(self, name: str) -> bool:
-        """Remove a server that is gone. Return whether it was a member. Raises ReplicationError and StoreError."""
+    async def remove(self, name: str) -> None:
+        """Take the seat of a node that is gone, if it has one. Raises ReplicationError and StoreError."""
         if self.here.membership.stage is not Stage.MEMBER:
-            return False
+            return
         if not self.here.quorum:
             raise ReplicationError(self.here.problem or "the store has no leader: try again")
-        removed = await self._roster.remove(name)
+        await self._roster.remove(name)
         self._neighbours.seated()
-        return removed
 
     async def reply(self, request: Request) -> Reply:
         """Answer another server."""

@@ -40,7 +40,11 @@ from dkronpy.model.records import RunRecord, SourceReport
 from dkronpy.notify.http import NotSent
 from dkronpy.store.contract import Delete, Operation, Put, Store
 from dkronpy.store.embedded.store import SqliteStore
+from dkronpy.replication.files import Membership
+from dkronpy.replication.rules import Standing
 from tests.support.memory_history import MemoryHistory
+from dkronpy.replication.files import Membership
+from dkronpy.replication.rules import Standing
 from tests.support.memory_store import MemoryStore
 
 NODE = "node1"
@@ -80,6 +84,9 @@ class FakeCluster:
     stops: bool = False
     others: list[Member] = field(default_factory=list)
     keys: FakeKeyring | None = None
+    membership: Membership = field(default_factory=Membership)
+    standings: list[Standing] = field(default_factory=list)
+    removed: list[str] = field(default_factory=list)
 
     def members(self) -> Sequence[Member]:
         tags = {"dkron_server": "true", "server": "true", "role": "dkron", "region": "global", "node": self.name}
@@ -93,6 +100,12 @@ class FakeCluster:
 
     def peers(self) -> Sequence[Peer]:
         return [Peer(self.name, "127.0.0.1:6868", PeerState.LEADER)]
+
+    def store_members(self) -> tuple[Membership, Sequence[Standing]]:
+        return self.membership, self.standings
+
+    async def remove(self, name: str) -> None:
+        self.removed.append(name)
 
     def keyring(self) -> FakeKeyring | None:
         return self.keys

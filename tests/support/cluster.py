@@ -21,7 +21,7 @@ from tests.support import forked
 from tests.support.etcd import Etcd
 from tests.support.machine import Machine
 from tests.support.network import Network
-from tests.support.processes import HOST, SECOND, free_port, sweep, until
+from tests.support.processes import HOST, SECOND, etcds, free_port, sweep, until
 from tests.support.servers import StoreServer
 from tests.support.wall_clock import RIGHT, WallClock
 
@@ -41,10 +41,12 @@ class ClusterNode:
         self.folder = folder / name
         self.folder.mkdir(parents=True)
         self.port, self.rpc_port, self.gossip_port = free_port(), free_port(), free_port()
+        self.etcd_port: int | None = None
+        self.data = self.folder / "data"
         self.server = server
         self.module = ["dkronpy"]
         """The agent's command, with its first arguments."""
-        self._options = list(options)
+        self.options = list(options)
         self.fork = True
         """See `forked.start`."""
         self.clock: WallClock | None = None
@@ -66,17 +68,22 @@ class ClusterNode:
 
     def start(self, join: Sequence[str]) -> None:
         """Start the process. It joins the nodes at these gossip addresses."""
-        command = [*self.module, "agent", f"--node-name={self.name}", f"--data-dir={self.folder / 'data'}"]
+        command = [*self.module, "agent", f"--node-name={self.name}", f"--data-dir={self.data}"]
         command += [f"--bind-addr={self.gossip_addr}", f"--rpc-port={self.rpc_port}", "--profile=local"]
         command += [f"--retry-join={address}" for address in join] + (["--retry-interval=1s"] if join else [])
-        command += self._options
+        command += self.options
         if self.server:
             command += ["--server", f"--http-addr={self.host}:{self.port}"]
+            command += [] if self.etcd_port is None else [f"--etcd-port={self.etcd_port}"]
         if self.host != HOST:
             command += ["--allow-unencrypted", "--allow-unauthenticated"][: 1 + self.server]
         environment = {name: value for name, value in os.environ.items() if not name.startswith("DKRON")}
         environment |= {} if self.clock is None else self.clock.environment
         self._process = forked.start(command, environment, self.folder / "log", space=self._space, fork=self.fork)
+
+    @property
+    def etcd_pid(self) -> int:
+        return until(lambda: next(iter(etcds(self.data)), 0), 60, f"{self.name} runs an etcd")
 
     def signal(self, number: signal.Signals) -> None:
         os.kill(self.pid, number)
@@ -97,11 +104,11 @@ class ClusterNode:
         return (self.folder / "log").read_text(errors="replace")
 
     def clean_up(self) -> None:
-        """Kill the node, its runner and all runs."""
+        """Kill the node, its etcd, its runner and all runs."""
         if self.alive:
             self.signal(signal.SIGCONT)
         self.kill()
-        sweep(self.folder / "data" / "spool")
+        sweep(self.data / "spool")
 
     def call(self, method: str, path: str, body: object = None, timeout: float = 30) -> Any:
         """Send a request. Repeat a write if the server says that nothing was written and when to retry, which happens
@@ -178,23 +185,24 @@ class Cluster:
         agents: int = 0,
         options: Sequence[str] = (),
         network: Network | None = None,
-        store: type[StoreServer] = Etcd,
+        store: type[StoreServer] | None = Etcd,
         clocks: bool = False,
         fork: bool = True,
     ) -> None:
-        """`options` are of every node; in a `network` each node has its own address, with `clocks` its own clock. For
-        `fork` see `forked.start`."""
+        """`options` are of every node; in a `network` each node has its own address, with `clocks` its own clock. Without
+        a `store` the servers keep their own. For `fork` see `forked.start`."""
         self.folder = folder
         self.network = network
         (folder / "store").mkdir(parents=True)
-        self.store = store(folder / "store", host=HOST if network is None else network.address).start()
-        shared = [*self.store.options, f"--bootstrap-expect={servers}"]
+        self.store = store and store(folder / "store", host=HOST if network is None else network.address).start()
+        shared = [*(self.store.options if self.store else ()), f"--bootstrap-expect={servers}"]
         names = [f"s{i}" for i in range(1, servers + 1)]
         self.servers = [ClusterNode(folder, name, [*shared, *options], network=network) for name in names]
         names = [f"a{i}" for i in range(1, agents + 1)]
         self.agents = [ClusterNode(folder, name, options, server=False, network=network) for name in names]
         for node in self.nodes:
             node.fork = fork
+            node.etcd_port = free_port() if store is None else None
             node.clock = WallClock(node.folder) if clocks else None
         self.witness = folder / "witness"
         self.witness.touch()
@@ -321,7 +329,8 @@ class Cluster:
     def clean_up(self) -> None:
         for node in self.nodes:
             node.clean_up()
-        self.store.kill()
+        if self.store is not None:
+            self.store.kill()
 
 
 def unreachable(error: BaseException) -> bool:

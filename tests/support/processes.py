@@ -362,11 +362,17 @@ def runs(spool: Path) -> list[int]:
     return [pid for pid, words in read_all("environ") if any(word.startswith(mark) for word in words)]
 
 
+def etcds(data: Path) -> list[int]:
+    """Return the process ids of the etcd of the server with this data directory."""
+    pids = [pid for pid, words in read_all("environ") if b"DKRON_ETCD=1" in words]
+    return [pid for pid in pids if os.path.realpath(f"/proc/{pid}/cwd") == os.path.realpath(data / "etcd")]
+
+
 def sweep(spool: Path) -> None:
-    """Kill the runners and the runs of this spool."""
+    """Kill the runners and the runs of this spool, and the etcd next to it."""
 
     def swept() -> bool:
-        left = runners(spool) + runs(spool)
+        left = runners(spool) + runs(spool) + etcds(spool.parent)
         for pid in left:
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)

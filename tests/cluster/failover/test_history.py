@@ -78,7 +78,7 @@ def test_a_new_leader_takes_over_many_results_that_wait_for_the_database(
     with Postgres(folder) as database:
         cluster = make_cluster(servers=1, agents=1, options=[f"--history={database.dsn('public')}"])
         (server,), (agent,) = cluster.servers, cluster.agents
-        agent._options.append("--tag=role=worker")
+        agent.options.append("--tag=role=worker")
         cluster.start()
         config = {"shell": "true", "command": f"head -c 8000 /dev/zero; {cluster.note}"}
         job = {"schedule": "*/2 * * * * *", "tags": {"role": "worker"}, "executor": "shell", "executor_config": config}
