@@ -214,6 +214,9 @@ class History(ABC):
     acts: AuditLog | None = None
     """The audit log; None if this kind of history leaves all of them in the store."""
 
+    own_index = False
+    """Whether each server has its own index for searches by text. Otherwise the leader keeps the only one."""
+
     @abstractmethod
     def output_limit(self, job: str) -> int:
         """Return how many bytes are kept of each of the job's outputs, from its end."""
@@ -224,6 +227,16 @@ class History(ABC):
 
     @abstractmethod
     async def close(self) -> None: ...
+
+    async def catch_up(self) -> None:
+        """Wait until reads show every write that has returned on any server. Only a history of which each server has a
+        copy can be behind. Raises HistoryError."""
+        return
+
+    def listen(self, grew: Callable[[tuple[str, int, int, str]], None]) -> None:
+        """Call `grew` with the key of each execution whose record or output another server writes, if this kind of
+        history notices that."""
+        del grew
 
     @abstractmethod
     async def write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:

@@ -8,8 +8,18 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any
 
+from dkronpy.history.changes import (
+    DeleteFigures,
+    DeleteRuns,
+    PruneActs,
+    ReplaceOutput,
+    RewriteFires,
+    WriteActs,
+    WriteFigures,
+    WriteRuns,
+)
 from dkronpy.history.contract import (
     NONE_OWN,
     AuditLog,
@@ -28,16 +38,18 @@ from dkronpy.history.contract import (
     encode_cursor,
     encode_position,
 )
-from dkronpy.history.output import MOST, read_output, read_tails, replace_output, store_chunks
-from dkronpy.history.recording import Pruner, remove_executions, remove_figures, write_executions, write_figures
+from dkronpy.history.output import MOST, read_output, read_tails
+from dkronpy.history.pruning import Pruner
 from dkronpy.history.rules import counted, newest_first, span_of
 from dkronpy.history.tables import Indexed, T
-from dkronpy.model.execution import Execution, OutputChunk, State
+from dkronpy.model.execution import Execution, OutputChunk
 from dkronpy.tasks import uncancelled
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Coroutine, Mapping
+    from collections.abc import Collection, Mapping
 
+    from dkronpy.history.changes import HistoryChange, MakeChange
+    from dkronpy.history.pruning import Perform
     from dkronpy.history.tables import Key, Tables, Work
     from dkronpy.model.activity import AuditEntry
     from dkronpy.model.figures import JobFigures
@@ -144,27 +156,21 @@ class Turns:
 # ---- The audit log in a database.
 
 
-class InTransaction(Protocol):
-    """Does work in a transaction."""
-
-    def __call__(self, work: Work[T], /) -> Coroutine[Any, Any, T]: ...
-
-
 class DatabaseAuditLog(AuditLog):
-    """Uses the table in a transaction. `read` and `write` are those of the history."""
+    """Uses the table in a transaction. `read` and `change` are those of the history."""
 
-    def __init__(self, read: InTransaction, write: InTransaction) -> None:
+    def __init__(self, read: Perform, change: MakeChange) -> None:
         self._read = read
-        self._write = write
+        self._change = change
 
     async def write(self, acts: Mapping[str, AuditEntry]) -> None:
-        await self._write(lambda tables: tables.acts.write(acts))
+        await self._change(WriteActs(dict(acts)))
 
     async def newest(self, query: AuditQuery, limit: int) -> Sequence[Found]:
         return await self._read(lambda tables: tables.acts.newest(query, limit))
 
     async def prune(self, before: str) -> None:
-        await self._write(lambda tables: tables.acts.prune(before))
+        await self._change(PruneActs(before))
 
 
 # ---- A history in a database. A database provides `Tables` and a way to run work in transactions.
@@ -176,9 +182,9 @@ _AT_ONCE = 200
 class DatabaseHistory(History):
     def __init__(self, output_limit: OutputLimit) -> None:
         self._output_limit = output_limit
-        self._pruner = Pruner(self._read, self._write)
+        self._pruner = Pruner(self._read, self._change)
         self._indexing = Indexed()
-        self.acts = DatabaseAuditLog(self._read, self._write)
+        self.acts = DatabaseAuditLog(self._read, self._change)
 
     def output_limit(self, job: str) -> int:
         return min(self._output_limit(job), MOST)
@@ -196,8 +202,14 @@ class DatabaseHistory(History):
         """Call `_record` in a transaction, perhaps together with other writes that wait."""
 
     async def _record(self, tables: Tables, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
-        await store_chunks(tables, chunks, self.output_limit)
-        await write_executions(tables, executions)
+        await self._runs(executions, chunks).apply(tables)
+
+    def _runs(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> WriteRuns:
+        return WriteRuns(executions, chunks, {chunk.job: self.output_limit(chunk.job) for chunk in chunks})
+
+    async def _change(self, change: HistoryChange) -> int | None:
+        """Make a change in a transaction. Return its result once it is durable."""
+        return await self._write(change.apply)
 
     async def write(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
         await self._store(executions, chunks)
@@ -243,8 +255,7 @@ class DatabaseHistory(History):
         return await self._read(lambda tables: read_tails(tables, lengths))
 
     async def replace_output(self, job: str, group: int, attempt: int, node: str, text: bytes, *, size: int) -> None:
-        key = (job, group, attempt, node)
-        await self._write(lambda tables: replace_output(tables, key, text, size))
+        await self._change(ReplaceOutput((job, group, attempt, node), text, size))
 
     async def stats(self, days: int, *, today: str, jobs: frozenset[str] | None = None) -> Sequence[DayCount]:
         last = date.fromisoformat(today)
@@ -257,27 +268,16 @@ class DatabaseHistory(History):
         return [counts.get(day) or DayCount(day, 0, 0) for day in dates]
 
     async def delete(self, job: str, *, until: int) -> int:
-        async def delete_batch(tables: Tables) -> int:
-            keys = await tables.oldest(job, None, until, _AT_ONCE)
-            if not keys:
-                keys = await tables.ended_before(job, {State.SKIPPED}, until, _AT_ONCE)
-            await remove_executions(tables, keys)
-            return len(keys)
-
-        await self._write(lambda tables: remove_figures(tables, job, until))
+        await self._change(DeleteFigures(job, until))
         deleted = 0
-        while batch := await self._write(delete_batch):
+        while batch := await self._change(DeleteRuns(job, until, _AT_ONCE)):
             deleted += batch
         return deleted
 
     async def rewrite(self, job: str, records: Mapping[Key, Execution | None]) -> None:
-        async def replace(tables: Tables, keys: Sequence[Key]) -> None:
-            await tables.remove([key for key in keys if records[key] is None])
-            await tables.put([new for key in keys if (new := records[key]) is not None])
-
-        keys = list(records)
-        for start in range(0, len(keys), _AT_ONCE):
-            await self._write(lambda tables, part=keys[start : start + _AT_ONCE]: replace(tables, part))
+        pairs = list(records.items())
+        for start in range(0, len(pairs), _AT_ONCE):
+            await self._change(RewriteFires(job, pairs[start : start + _AT_ONCE]))
         self._pruner.note([job])
 
     async def prune(
@@ -292,7 +292,7 @@ class DatabaseHistory(History):
 
     async def write_figures(self, figures: Sequence[JobFigures]) -> None:
         if figures:
-            await self._write(lambda tables: write_figures(tables, figures))
+            await self._change(WriteFigures(figures))
 
     async def figures_of(self, jobs: Collection[str]) -> dict[str, JobFigures]:
         figures = await self._read(lambda tables: tables.figures_of(jobs)) if jobs else []

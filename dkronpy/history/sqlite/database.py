@@ -9,9 +9,11 @@ import os
 import queue
 import sqlite3
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 import msgspec
 
@@ -19,7 +21,7 @@ from dkronpy.history.contract import HistoryError, HistoryFull
 from dkronpy.history.sqlite.schema import ADDED, APPLICATION_ID, EMPTY_INDEX, MIGRATIONS, UNKNOWN_WRITER
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
     from pathlib import Path
 
 log = logging.getLogger(__name__)
@@ -29,6 +31,10 @@ T = TypeVar("T")
 _READERS = 3
 _BATCH = 256
 """The maximum number of requests in one transaction."""
+_WAL_KEPT = 64 << 20
+"""Bytes to which the write-ahead log shrinks after a long read has made it grow."""
+_SETTLING = 0.2
+"""Seconds for which writes wait while the file is to be frozen, but readers still need its older pages."""
 _FULL = frozenset({sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR_SHMSIZE})
 _DAMAGED = frozenset({sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_CORRUPT})
 
@@ -45,6 +51,16 @@ _Outcome = tuple[_Request, Any, Exception | None]
 """A request with its result or its error."""
 
 
+@dataclass(frozen=True, slots=True)
+class FrozenFile(Generic[T]):
+    """The bytes of a database at one moment, and what was read from it at that moment. `read` returns a number of bytes
+    from an offset on, and raises HistoryError."""
+
+    state: T
+    size: int
+    read: Callable[[int, int], Awaitable[bytes]]
+
+
 class Database:
     """The database in the file `path`, in WAL mode. The file is created if needed, for its owner alone.
 
@@ -55,6 +71,14 @@ class Database:
     def __init__(self, path: Path) -> None:
         self._path = path
         self._accepting = False
+        self._freezer: sqlite3.Connection | None = None
+        """The connection whose transaction keeps the file frozen."""
+        self._descriptor: int | None = None
+        """For reading the frozen file. It stays open: closing it would release SQLite's locks on the file."""
+
+    @property
+    def is_open(self) -> bool:
+        return self._accepting
 
     async def open(self) -> None:
         """Connect, and update the schema to the newest version. Raises HistoryError."""
@@ -85,6 +109,43 @@ class Database:
         raises."""
         self._check_open()
         return await self._loop.run_in_executor(self._pool, self._snapshot, work)
+
+    @asynccontextmanager
+    async def frozen(self, look: Callable[[sqlite3.Connection], T]) -> AsyncGenerator[FrozenFile[T]]:
+        """Keep the file itself complete and unchanged, so that it can be copied. Writes go on, into the write-ahead
+        log. `look` reads from the frozen database. Raises HistoryError, also if it is frozen already."""
+        self._check_open()
+        if self._freezer is not None:
+            raise HistoryError("another server is copying the history")
+        try:
+            if self._descriptor is None:
+                self._descriptor = os.open(self._path, os.O_RDONLY | os.O_CLOEXEC)
+            freezer = self._freezer = _connect(self._path)
+        except (OSError, sqlite3.Error) as error:
+            raise _history_error(self._path, error) from error
+        descriptor, in_use = self._descriptor, threading.Lock()
+
+        def freeze(_: sqlite3.Connection) -> tuple[T, int]:
+            with in_use:
+                size = _freeze(freezer)
+                return look(freezer), size
+
+        async def read(offset: int, length: int) -> bytes:
+            self._check_open()
+            if self._freezer is not freezer:
+                raise HistoryError(f"the history {self._path} has been closed")
+            try:
+                return await self._loop.run_in_executor(self._pool, os.pread, descriptor, length, offset)
+            except OSError as error:
+                raise HistoryError(f"can't read the history {self._path}: {error.strerror}") from error
+
+        try:
+            yield FrozenFile(*await self.write(freeze), read)
+        finally:
+            with in_use:  # `freeze` only still runs if this task was cancelled
+                freezer.close()
+            if self._freezer is freezer:
+                self._freezer = None
 
     def _check_open(self) -> None:
         if not self._accepting:
@@ -133,6 +194,12 @@ class Database:
             self._readers.get_nowait().close()
         self._requests.put(None)
         self._writer.join()
+        freezer, self._freezer = self._freezer, None
+        if freezer is not None:
+            freezer.close()
+        if self._descriptor is not None:
+            os.close(self._descriptor)
+            self._descriptor = None
 
     def _snapshot(self, work: Callable[[sqlite3.Connection], T]) -> T:
         connection = self._readers.get_nowait()  # there is one for each thread
@@ -183,9 +250,27 @@ class Database:
 def _connect(path: Path) -> sqlite3.Connection:
     connection = sqlite3.connect(path, isolation_level=None, check_same_thread=False, cached_statements=256)
     connection.execute("PRAGMA synchronous = FULL")
+    connection.execute(f"PRAGMA journal_size_limit = {_WAL_KEPT}")
     # Python searches long texts several times as fast as SQLite's `instr`.
     connection.create_function("contains", 2, operator.contains, deterministic=True)
     return connection
+
+
+def _freeze(connection: sqlite3.Connection) -> int:
+    """Move the whole write-ahead log into the file, and begin to read. SQLite does not change the file until this
+    transaction ends. Return the file's size. Nobody may commit meanwhile. Raises HistoryError."""
+    if connection.in_transaction:
+        connection.execute("ROLLBACK")
+    deadline = time.monotonic() + _SETTLING
+    while True:
+        busy, frames, moved = connection.execute("PRAGMA wal_checkpoint(PASSIVE)").fetchone()
+        if not busy and frames == moved:
+            break
+        if time.monotonic() > deadline:
+            raise HistoryError("a long query of the history is under way")
+        time.sleep(_SETTLING / 20)
+    connection.execute("BEGIN")
+    return connection.execute("SELECT page_count * page_size FROM pragma_page_count, pragma_page_size").fetchone()[0]
 
 
 def _migrate(connection: sqlite3.Connection, path: Path) -> None:

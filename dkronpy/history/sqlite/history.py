@@ -88,10 +88,10 @@ class SqliteHistory(DatabaseHistory):
         await self._database.close()
 
     async def _read(self, work: Work[T]) -> T:
-        return await self._database.read(_in_thread(work))
+        return await self._database.read(on_connection(work))
 
     async def _write(self, work: Work[T]) -> T:
-        return await self._database.write(_in_thread(work))
+        return await self._database.write(on_connection(work))
 
     async def _store(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
         await self._write(lambda tables: self._record(tables, executions, chunks))
@@ -101,7 +101,7 @@ def create(options: HistoryOptions) -> History:
     return SqliteHistory(Path(options.url.removeprefix("sqlite:")), output_limit=options.output_limit)
 
 
-def _in_thread(work: Work[T]) -> Callable[[sqlite3.Connection], T]:
+def on_connection(work: Work[T]) -> Callable[[sqlite3.Connection], T]:
     """Return `work` as a plain function for the threads of `Database`."""
     return lambda connection: _result(work(SqliteTables(SqliteConnection(connection))))
 
