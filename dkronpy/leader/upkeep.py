@@ -193,11 +193,11 @@ SHARE = 0.1
 
 
 async def index_outputs(history: History, leading: Callable[[], bool]) -> None:
-    """Index outputs while this server leads, until cancelled."""
+    """Index outputs while this server leads, or always if the index is its own, until cancelled."""
     failures = FirstFailure(log)
     while True:
         began, more = time.monotonic(), False
-        if leading():
+        if history.own_index or leading():
             try:
                 more = await history.index()
                 failures.succeeded()

@@ -25,6 +25,7 @@ from tests.support.etcd import Etcd
 from tests.support.machine import MEMORY
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryStore
+from tests.support.replicas import OnlyMember
 from tests.support.servers import shared
 
 if TYPE_CHECKING:
@@ -144,6 +145,7 @@ HISTORIES: dict[str, Callable[[Path, OutputLimit], History]] = {
     "memory": lambda _, limit: MemoryHistory(output_limit=limit),
     "store": lambda _, limit: WithStore(MemoryStore(), limit("")),
     "etcd": lambda _, limit: WithStore(shared(Etcd).store(timeout=30.0, patience=60.0), limit("")),
+    "replicated": lambda folder, limit: OnlyMember(folder / "history.db", limit),
     "postgresql": lambda _, limit: InPostgres(limit),
     "mariadb": lambda _, limit: InMariaDb(limit),
     "mongodb": lambda _, limit: InMongoDb(limit),
@@ -156,8 +158,8 @@ T0 = 1_700_000_000 * SECOND
 """2023-11-14T22:13:20Z."""
 
 
-FAR = ("etcd", "postgresql", "mariadb", "mongodb")
-"""Histories in servers."""
+FAR = ("etcd", "replicated", "postgresql", "mariadb", "mongodb")
+"""Histories whose writes go to servers."""
 DATABASES = ("sqlite", "postgresql", "mariadb", "mongodb")
 
 
