@@ -4450,6 +4450,19 @@ components:
           description: Variables in the environment of every run.
         updated_at: {type: string, format: date-time, nullable: true}
         updated_by: {type: string}
+    ClusterStore:
+      type: object
+      description: The cluster's store, as this server sees it.
+      required: [backend, members, tolerates, recoveries]
+      properties:
+        backend: {type: string}
+        members:
+          type: array
+          items: {$ref: '#/components/schemas/StoreMember'}
+          description: Empty for an outside store, and for a single server, which uses SQLite.
+        tolerates: {type: integer, nullable: true, description: 'How many more of the `members` may fail. Null if there are none, and negative
+            without a majority.'}
+        recoveries: {type: integer, description: How often the cluster was recovered or restored.}
     CommandLine:
       type: object
       description: A command line of `dkron`.
@@ -5514,6 +5527,21 @@ components:
         stats:
           type: array
           items: {$ref: '#/components/schemas/Day'}
+    StoreMember:
+      type: object
+      description: A server that keeps the store in its etcd. What only a running one can say is null for the others.
+      required: [node, state, url, version, size, snapshot_at, problem]
+      properties:
+        node: {type: string}
+        state:
+          type: string
+          enum: [leader, follower, joining, unavailable]
+          description: '`leader` is etcd''s leader, which need not be the cluster''s.'
+        url: {type: string, description: Where the other members reach its etcd.}
+        version: {type: string, nullable: true}
+        size: {type: integer, nullable: true, description: 'The bytes in its file, which count towards `etcd-quota`.'}
+        snapshot_at: {type: string, format: date-time, nullable: true}
+        problem: {type: string}
     Subject:
       type: object
       description: What a notification says about one job, or about an alarm.

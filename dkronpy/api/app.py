@@ -45,9 +45,9 @@ from dkronpy.api.requests import MAX_BODY
 from dkronpy.api.runs import RunRoutes, TriggerRoutes
 from dkronpy.api.schedules import HeatmapRoutes, ScheduleRoutes, ZoneRoutes
 from dkronpy.api.secrets import SecretRoutes
+from dkronpy.api.servers import ServerRoutes
 from dkronpy.api.sign_in.people import address_of
 from dkronpy.api.sign_in.routes import SignInRoutes
-from dkronpy.api.servers import ServerRoutes
 from dkronpy.api.streams import Streams
 from dkronpy.catalog.job_names import find_job
 from dkronpy.catalog.mirror import Mirror

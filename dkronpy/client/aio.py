@@ -23,6 +23,7 @@ if TYPE_CHECKING:
         ChangedChannel,
         Channel,
         ClusterSettings,
+        ClusterStore,
         ConcurrencyGroup,
         Day,
         ExcludedTime,
@@ -536,6 +537,14 @@ class AsyncClient:
     async def peers(self) -> list[Peer]:
         """Return the servers that take part in the election, as this server sees them."""
         return await self._ask("GET", "/v1/raft/peers")
+
+    async def store(self) -> ClusterStore:
+        """Return the kind of store, and the servers that keep an embedded one."""
+        return await self._ask("GET", "/v1/store")
+
+    async def remove_node(self, node: str) -> None:
+        """Remove a node that is gone for good. A server loses its seat in an embedded store."""
+        await self._ask("DELETE", f"/v1/nodes/{quote(node, safe='')}")
 
     async def join_command(self, *, agent: bool = False) -> JoinCommand:
         """Return how to start another server, or an `agent` that only runs jobs. It includes the cluster's key."""

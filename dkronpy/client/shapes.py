@@ -171,6 +171,18 @@ class ClusterSettings(TypedDict):
     updated_by: str
 
 
+class ClusterStore(TypedDict):
+    """The cluster's store, as this server sees it."""
+
+    backend: str
+    members: list[StoreMember]
+    """Empty for an outside store, and for a single server, which uses SQLite."""
+    tolerates: int | None
+    """How many more of the `members` may fail. Null if there are none, and negative without a majority."""
+    recoveries: int
+    """How often the cluster was recovered or restored."""
+
+
 class CommandLine(TypedDict):
     """A command line of `dkron`."""
 
@@ -740,6 +752,22 @@ class Session(_SessionKeywords):
     expires_at: str
     used_at: str
     """When it was last used, within five minutes."""
+
+
+class StoreMember(TypedDict):
+    """A server that keeps the store in its etcd. What only a running one can say is null for the others."""
+
+    node: str
+    state: str
+    """`leader` is etcd's leader, which need not be the cluster's. Values: `leader`, `follower`, `joining`,
+    `unavailable`."""
+    url: str
+    """Where the other members reach its etcd."""
+    version: str | None
+    size: int | None
+    """The bytes in its file, which count towards `etcd-quota`."""
+    snapshot_at: str | None
+    problem: str
 
 
 class Subject(TypedDict):

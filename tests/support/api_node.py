@@ -38,13 +38,11 @@ from dkronpy.model.member import Member, Peer, PeerState
 from dkronpy.model.notification import Notification
 from dkronpy.model.records import RunRecord, SourceReport
 from dkronpy.notify.http import NotSent
+from dkronpy.replication.files import Membership
+from dkronpy.replication.rules import Standing
 from dkronpy.store.contract import Delete, Operation, Put, Store
 from dkronpy.store.embedded.store import SqliteStore
-from dkronpy.replication.files import Membership
-from dkronpy.replication.rules import Standing
 from tests.support.memory_history import MemoryHistory
-from dkronpy.replication.files import Membership
-from dkronpy.replication.rules import Standing
 from tests.support.memory_store import MemoryStore
 
 NODE = "node1"

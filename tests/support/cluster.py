@@ -189,8 +189,8 @@ class Cluster:
         clocks: bool = False,
         fork: bool = True,
     ) -> None:
-        """`options` are of every node; in a `network` each node has its own address, with `clocks` its own clock. Without
-        a `store` the servers keep their own. For `fork` see `forked.start`."""
+        """`options` are of every node; in a `network` each node has its own address, with `clocks` its own clock.
+        Without a `store` the servers keep their own. For `fork` see `forked.start`."""
         self.folder = folder
         self.network = network
         (folder / "store").mkdir(parents=True)
