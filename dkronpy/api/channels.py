@@ -42,8 +42,8 @@ def channel_fault(name: str, record: ChannelRecord, channels: Channels, settings
 
 
 def channel_faults(mirror: Mirror, channels: Channels, settings: Settings) -> list[str]:
-    """Return a message for each channel to which this server can't send."""
-    return [
+    """Return a message for each channel to which this server can't send, or no other one."""
+    return channels.unshared() + [
         f"channel {name} can't send: {fault}"
         for name, stored in sorted(mirror.channels.items())
         if (fault := channel_fault(name, stored.value, channels, settings))

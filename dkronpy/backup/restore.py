@@ -11,7 +11,9 @@ from typing import Final
 import msgspec
 
 from dkronpy.backup.file import BackupError, Counted, Piece, Run, Value, read
+from dkronpy.catalog.channels import Channels
 from dkronpy.catalog.keys import Keys, encode
+from dkronpy.catalog.secrets import JobSecrets, Sealing
 from dkronpy.election.claims import LEASE
 from dkronpy.history.contract import AuditQuery, History, Query
 from dkronpy.model.activity import AuditEntry
@@ -59,6 +61,20 @@ async def restore(
         done += len(part)
         progress(done)
     return done
+
+
+async def unreadable(store: Store, keys: Keys, sealing: Sealing) -> list[str]:
+    """Return the channels and secrets in the store that no key of `sealing` opens: `channel ops`, `secret db`."""
+    names: list[str] = []
+    for what, kind, owner in (("channel", keys.channel, Channels.owner), ("secret", keys.secret, JobSecrets.owner)):
+        after = ""
+        while entries := (await store.list(f"{keys.root}{kind.name}/", after=after)).entries:
+            after = entries[-1].key
+            for entry in entries:
+                name, sealed = keys.split(entry.key)[1], kind.decode(entry.value).sealed
+                if sealed and not sealing.is_readable(owner.format(name), sealed):
+                    names.append(f"{what} {name}")
+    return names
 
 
 def _moves(value: Value, history: History, keys: Keys) -> bool:

@@ -74,16 +74,19 @@ class Catalog:
             needed(group, self.tokens.uses.run(), "the uses of tokens")
             needed(group, self._keep_sealed(leading), "the encryption with the newest key")
 
-    async def seal_again(self) -> None:
-        """Encrypt all secrets with the primary key, so that older keys can be removed. Raises StoreError."""
-        await self.channels.seal_again()
-        await self.secrets.seal_again()
+    async def seal_again(self, *, only_private: bool = False) -> None:
+        """Encrypt all secrets with the primary key, so that older keys can be removed, or only those that no other
+        server can read. Raises StoreError."""
+        await self.channels.seal_again(only_private=only_private)
+        await self.secrets.seal_again(only_private=only_private)
 
     async def _keep_sealed(self, leading: Callable[[], bool]) -> None:
+        """Only the leader follows a change of the primary key: servers that disagree about it would undo each other's
+        work."""
+        await self.mirror.loaded.wait()
         while True:
+            try:
+                await self.seal_again(only_private=not leading())
+            except StoreError as error:
+                log.warning("secrets are still encrypted with an old key: %s", error)
             await asyncio.sleep(SEALING)
-            if leading():
-                try:
-                    await self.seal_again()
-                except StoreError as error:
-                    log.warning("secrets are still encrypted with an old key: %s", error)

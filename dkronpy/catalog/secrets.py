@@ -33,8 +33,8 @@ class NoKey(Exception):
 
 
 class Sealing:
-    """Seals with the first of `keys`, and opens with any of them or of `old_keys`. `name` says whose secret it is: it
-    can't be opened under another name."""
+    """Seals with the first of `keys`, which all servers have. Opens with any of them or of `old_keys`, which only this
+    server has. `name` says whose secret it is: it can't be opened under another name."""
 
     def __init__(self, keys: Callable[[], Sequence[bytes]], old_keys: Callable[[], Sequence[bytes]] = tuple) -> None:
         self._keys = keys
@@ -54,8 +54,19 @@ class Sealing:
 
     def is_current(self, name: str, sealed: str) -> bool:
         """Whether the first key opens the secret."""
+        return self._opens(name, sealed, self._keys()[:1])
+
+    def is_readable(self, name: str, sealed: str) -> bool:
+        """Whether any key opens the secret."""
+        return self._opens(name, sealed, (*self._keys(), *self._old_keys()))
+
+    def is_private(self, name: str, sealed: str) -> bool:
+        """Whether this server can open the secret, but others can't."""
+        return self._opens(name, sealed, self._old_keys()) and not self._opens(name, sealed, self._keys())
+
+    def _opens(self, name: str, sealed: str, keys: Sequence[bytes]) -> bool:
         try:
-            self._open(name, sealed, self._keys()[:1])
+            self._open(name, sealed, keys)
         except NoKey:
             return False
         return True
@@ -81,7 +92,10 @@ NOT_SEALED: Final = (
     "can't be stored, because the servers have no key to encrypt it: start every node with the same --encrypt, which "
     "dkron keygen prints"
 )
-OLD_KEY: Final = "or restore that key (--encrypt, or store.key in the data directory)"
+OLD_KEY: Final = (
+    "or restore that key: the --encrypt of all nodes, or store.key in the data directory of one server, which has to "
+    "restart and then shares the secrets with the others"
+)
 _Record = TypeVar("_Record", ChannelRecord, SecretRecord)
 
 
@@ -92,7 +106,7 @@ class Unusable(Exception):
 class SealedRecords(NamedRecords[_Record]):
     """The servers can read the secrets, users can't."""
 
-    _owner = "{}"
+    owner = "{}"
     """Whose secrets those of a name are, see `Sealing`."""
 
     def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int], sealing: Sealing) -> None:
@@ -101,17 +115,32 @@ class SealedRecords(NamedRecords[_Record]):
 
     def _seal(self, name: str, secret: bytes) -> str:
         """Raises NoKey."""
-        return self._sealing.seal(self._owner.format(name), secret)
+        return self._sealing.seal(self.owner.format(name), secret)
 
     def _open(self, name: str, sealed: str) -> bytes:
         """Raises NoKey."""
-        return self._sealing.open(self._owner.format(name), sealed)
+        return self._sealing.open(self.owner.format(name), sealed)
 
-    async def seal_again(self) -> None:
-        """Encrypt all secrets with the primary key, so that older keys can be removed."""
+    def _is_private(self, name: str, record: _Record) -> bool:
+        return bool(record.sealed) and self._sealing.is_private(self.owner.format(name), record.sealed)
+
+    def unshared(self) -> list[str]:
+        """Return a message for each record whose secrets no other server can read."""
+        return [
+            f"{self._audited_as} {name} can be read only with this server's store.key: start every node with the same "
+            "--encrypt, which dkron keygen prints"
+            for name, record in sorted(self._mirror.table(self._kind).items())
+            if self._is_private(name, record.value)
+        ]
+
+    async def seal_again(self, *, only_private: bool = False) -> None:
+        """Encrypt all secrets with the primary key, so that older keys can be removed, or only those that no other
+        server can read."""
 
         def again(name: str, old: _Record | None) -> _Record | None:
-            if old is None or not old.sealed or self._sealing.is_current(self._owner.format(name), old.sealed):
+            if old is None or not old.sealed or self._sealing.is_current(self.owner.format(name), old.sealed):
+                return old
+            if only_private and not self._is_private(name, old):
                 return old
             try:
                 return msgspec.structs.replace(old, sealed=self._seal(name, self._open(name, old.sealed)))
@@ -128,7 +157,7 @@ class SealedRecords(NamedRecords[_Record]):
 
 class JobSecrets(SealedRecords[SecretRecord]):
     _audited_as = ObjectKind.SECRET
-    _owner = "secret {}"
+    owner = "secret {}"
 
     @property
     def _kind(self) -> RecordKind[str, SecretRecord]:
@@ -149,8 +178,8 @@ class JobSecrets(SealedRecords[SecretRecord]):
             raise Unusable(f"this server does not have the key that encrypts secret {name!r}: {fix}") from None
 
     def faults(self) -> list[str]:
-        """Return a message for each secret that this server can't read."""
-        faults = list[str]()
+        """Return a message for each secret that this server can't read, or no other one."""
+        faults = self.unshared()
         for name in sorted(self._mirror.secrets):
             try:
                 self.opened(name)

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine, Sequence
 
     from dkronpy.backup.file import End
+    from dkronpy.catalog.secrets import Sealing
     from dkronpy.cli.context import Context
     from dkronpy.cli.parser import Parser, Subcommands
     from dkronpy.config import Settings
@@ -99,29 +100,48 @@ def run_backup(context: Context, arguments: Namespace) -> Exit:
 
 def run_restore(context: Context, arguments: Namespace) -> Exit:
     from dkronpy.agent.startup import lock, private_directory
-    from dkronpy.backup.restore import restore
+    from dkronpy.backup.restore import restore, unreadable
     from dkronpy.catalog.keys import Keys
+    from dkronpy.catalog.writing import first_names
     from dkronpy.config import Backend
 
     overwrite = _OVERWRITE in arguments.words
     path, settings = _located("restore", [word for word in arguments.words if word != _OVERWRITE])
 
-    async def work(store: Store, history: History) -> int:
+    async def work(store: Store, history: History) -> tuple[int, list[str]]:
+        keys, sealing = Keys(settings.keyspace), _sealing(settings)
         with Progress("lines restored:") as progress:
-            return await restore(
-                path, store, history, Keys(settings.keyspace), overwrite=overwrite, progress=progress.update
-            )
+            done = await restore(path, store, history, keys, overwrite=overwrite, progress=progress.update)
+        return done, await unreadable(store, keys, sealing)
 
-    async def held() -> int:
+    async def alone() -> tuple[int, list[str]]:
         if settings.backend is not Backend.EMBEDDED:
             return await _opened(settings, work)
         private_directory(settings.data_dir)
         with lock(settings.data_dir):
             return await _opened(settings, work)
 
-    done = _run(held())
-    context.output.done({"file": str(path), "lines": done}, f"Restored {path}: {done} lines.")
+    done, locked = _run(alone())
+    context.output.done({"file": str(path), "lines": done, "unreadable": locked}, f"Restored {path}: {done} lines.")
+    if locked:
+        context.note(
+            f"dkron: warning: no key here decrypts {first_names(locked)}. Start the servers with the old cluster's "
+            f"--encrypt. If it had none, first copy store.key from its data directory to {settings.data_dir}. Without "
+            "the key, you have to set these secrets again."
+        )
     return Exit.OK
+
+
+def _sealing(settings: Settings) -> Sealing:
+    """Return the keys that a server with these settings would have. Raises StartError and GossipError."""
+    from dkronpy.agent.stores import store_key
+    from dkronpy.catalog.secrets import Sealing
+    from dkronpy.gossip.files import GossipFiles
+
+    keys = store_key(settings.data_dir, create=False)
+    if settings.encrypt is not None:
+        keys += GossipFiles(settings.data_dir / "gossip").keyring(settings.encrypt).keys
+    return Sealing(lambda: keys)
 
 
 def _located(command: str, arguments: Sequence[str]) -> tuple[Path, Settings]:
@@ -158,10 +178,11 @@ def _run(coroutine: Coroutine[Any, Any, _T]) -> _T:
 
     from dkronpy.agent.startup import StartError
     from dkronpy.backup.file import BackupError
+    from dkronpy.gossip.context import GossipError
     from dkronpy.history.contract import HistoryError
     from dkronpy.store.contract import StoreError
 
     try:
         return asyncio.run(coroutine)
-    except (BackupError, StartError, StoreError, HistoryError) as error:
+    except (BackupError, StartError, GossipError, StoreError, HistoryError) as error:
         raise CommandError(str(error)) from error

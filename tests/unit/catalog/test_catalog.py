@@ -107,3 +107,28 @@ async def test_background_work(catalog: Catalog, keyring: list[bytes], monkeypat
     running.cancel()
     await asyncio.wait([running])
     await until(lambda: "left node n1" in audited(catalog))
+
+
+async def test_a_server_that_does_not_lead_shares_what_only_its_own_key_opens(
+    catalog: Catalog, data: MemoryData, keyring: list[bytes]
+) -> None:
+    """As after a move to a shared store: `catalog` is on a server without the old `store.key`."""
+    await catalog.secrets.put("a", "hunter2", None, by="me")
+    await catalog.channels.put("a", {"webhook": {"url": "https://example.com/hunter2"}}, by="me")
+    keyring.clear()
+    async with server(data) as (store, mirror, _):
+        first = Catalog(store, mirror, MemoryHistory(), catalog.now, Sealing(lambda: keyring, lambda: [OLD_KEY]))
+
+        def warnings() -> list[str]:
+            return first.secrets.faults() + first.channels.unshared()
+
+        assert [warning.partition(":")[0] for warning in warnings()] == [
+            f"{kind} a can be read only with this server's store.key" for kind in ("secret", "channel")
+        ]
+        keyring.append(NEW_KEY)
+        running = asyncio.create_task(first.run(lambda: False))
+        await until(lambda: not catalog.secrets.faults() and not warnings())
+        running.cancel()
+        await asyncio.wait([running])
+    assert catalog.secrets.opened("a") == "hunter2"
+    assert "hunter2" in str(catalog.channels.opened("a"))

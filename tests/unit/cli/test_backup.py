@@ -2,10 +2,16 @@
 
 from __future__ import annotations
 
+import base64
 from pathlib import Path
 
 import pytest
 
+from dkronpy.backup.file import FORMAT, BackupWriter, Header, Value
+from dkronpy.catalog.keys import encode
+from dkronpy.catalog.secrets import Sealing
+from dkronpy.model.channel import Channel, ChannelRecord
+from dkronpy.model.credentials import SecretRecord
 from tests.unit.cli.conftest import Dkron
 
 
@@ -49,3 +55,25 @@ def test_backup_and_restore(dkron: Dkron, tmp_path: Path) -> None:
         assert (restored.code, restored.out, restored.err) == (0, f"Restored {first}: 0 lines.\n", "")
     told = dkron("backup", second, "--data-dir", str(tmp_path / "new"), "--keyspace", "other")
     assert f"Backed up 0 keys and 0 executions to {second}." in told.out
+
+
+def test_restore_names_the_secrets_that_it_has_no_key_for(dkron: Dkron, tmp_path: Path) -> None:
+    file, data, key = tmp_path / "backup", tmp_path / "data", b"k" * 32
+    sealing = Sealing(lambda: [key])
+    hook = ChannelRecord(Channel(), sealing.seal("ops", b"{}"), 1, "me", ("webhook.url",))
+    with BackupWriter(file) as writer:
+        writer.write(Header(FORMAT, "0.2.0", "", "embedded", "dkron", 1))
+        writer.write(Value("channels/ops", encode(hook)))
+        writer.write(Value("channels/plain", encode(ChannelRecord(Channel(), "", 1, "me"))))
+        writer.write(Value("secrets/db", encode(SecretRecord(sealing.seal("secret db", b"x"), "", 1, "me"))))
+        writer.finish()
+
+    def warning(*options: str) -> str:
+        result = dkron("restore", str(file), "--overwrite", f"--data-dir={data}", *options)
+        assert result.code == 0
+        return result.err
+
+    assert "no key here decrypts channel ops, secret db. " in warning()
+    assert warning(f"--encrypt={base64.b64encode(key).decode()}") == ""
+    (data / "store.key").write_text(key.hex())
+    assert warning() == ""
