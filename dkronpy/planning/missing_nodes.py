@@ -100,11 +100,25 @@ def waits_until(board: Board, job: Job, missing: Blocker, trigger: Trigger, now:
     the run doesn't wait."""
     if job.wait_for_target or not missing.away:
         return now + job.wait_for_target
+    return since + _window(board, job, 0 if _on_time_only(job, trigger) else job.catchup.window)
+
+
+def order_expired(board: Board, job: Job, execution: Execution, now: int) -> bool:
+    """Whether it is too late to send an order that its node never got. Only the orders of fires expire, and not if the
+    run has waited for its turn. The catch-up policy doesn't apply: it has let the fire run."""
+    if execution.trigger is not Trigger.SCHEDULE or execution.attempt > 1:
+        return False
+    if execution.waited_for not in ("", Reason.NO_TARGET):
+        return False
+    ordered = execution.not_before or execution.decided
+    return now - ordered > (job.wait_for_target or _window(board, job, job.catchup.window))
+
+
+def _window(board: Board, job: Job, window: int) -> int:
+    """Return how late (ns) a run may be: `window`, unless the job's schedule has a limit of its own."""
     schedule = board.schedule(job)
-    window = None if schedule is None else schedule.grace
-    if window is None:
-        window = 0 if _on_time_only(job, trigger) else job.catchup.window
-    return since + max(window, ON_TIME)
+    grace = None if schedule is None else schedule.grace
+    return max(window if grace is None else grace, ON_TIME)
 
 
 def await_node(run: Execution, missing: Blocker, until: int) -> Execution:

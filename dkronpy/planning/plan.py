@@ -15,7 +15,7 @@ from dkronpy.planning.counters import uncounted
 from dkronpy.planning.dependents import start_dependents
 from dkronpy.planning.exclusions import among, early_fires
 from dkronpy.planning.external_runs import apply_reports, check_runs
-from dkronpy.planning.missing_nodes import Blocker
+from dkronpy.planning.missing_nodes import Blocker, order_expired
 from dkronpy.planning.notifications import notify
 from dkronpy.planning.overdue import find_overdue
 from dkronpy.planning.queued import drop, start_queued
@@ -57,7 +57,7 @@ def plan(board: Board, now: int, most: int) -> Step | None:
     _kill(board, step, now)
     _reset_counters(board, step)
     _start_retries(board, step, now)
-    _resend_orders(board, step)
+    _resend_orders(board, step, now)
     start_queued(board, step, now)
     start_backfills(board, step, now)
     find_overdue(board, step, now)
@@ -152,10 +152,10 @@ def _start_retries(board: Board, step: Step, now: int) -> None:
         order(board, step, job, sent)
 
 
-def _resend_orders(board: Board, step: Step) -> None:
-    """Send orders again that their nodes don't have."""
+def _resend_orders(board: Board, step: Step, now: int) -> None:
+    """Send orders again that their nodes don't have, unless it is too late."""
     resend = board.inbox.resend
-    while resend and step.room(1, board.run(next(iter(resend)))):
+    while resend and step.room(4, board.run(next(iter(resend)))):
         key = next(iter(resend))
         del resend[key]
         execution = board.execution(key)
@@ -167,6 +167,10 @@ def _resend_orders(board: Board, step: Step) -> None:
         job = board.job_of(execution)
         if job is None:
             board.inbox.lost.append((key, "the job was deleted before its order was confirmed"))
+            continue
+        if order_expired(board, job, execution, now):
+            missed = Blocker(Reason.OUTSIDE_WINDOW).record(execution, State.MISSED, finished=now)
+            end_execution(board, step, missed, now)
             continue
         if not execution.spool:
             execution = msgspec.structs.replace(execution, spool=spool)

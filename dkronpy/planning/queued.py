@@ -11,6 +11,7 @@ from dkronpy.model.execution import Execution, Obstacle, Reason, State, Trigger
 from dkronpy.model.job import CatchupPolicy, Concurrency, Job
 from dkronpy.planning.board import Board
 from dkronpy.planning.external_runs import no_report
+from dkronpy.planning.fires import ON_TIME
 from dkronpy.planning.missing_nodes import MAX_AWAITING, Blocker, await_node, find_nodes, give_up, waits_until
 from dkronpy.planning.results import count_missed, replace
 from dkronpy.planning.starting import find_blocker, launch
@@ -135,9 +136,17 @@ def _expire(board: Board, step: Step, placeholder: Execution, now: int) -> None:
     _, missing = find_nodes(board, job)
     if missing is not None and missing.reason is Reason.NO_TARGET:
         _end(board, step, give_up(placeholder, job, missing, now))
+    elif _slept_through(board, job, placeholder.not_before, now):
+        _end(board, step, Blocker(Reason.OUTSIDE_WINDOW).record(placeholder, State.MISSED, finished=now))
     else:  # a node has come; the run waits only for others to end
         replace(board, step, Blocker(Reason.OVERLAP).record(placeholder, State.QUEUED))
         board.queue.changed = True
+
+
+def _slept_through(board: Board, job: Job, deadline: int, now: int) -> bool:
+    """Whether a run's deadline passed while no leader was deciding, and nothing else has kept the run waiting."""
+    paused = board.pause is not None and board.pause.covers(deadline)
+    return now - deadline > ON_TIME and not paused and find_blocker(board, job, new=False) is None
 
 
 def drop(board: Board, step: Step, placeholder: Execution, why: Blocker, now: int) -> None:

@@ -113,7 +113,7 @@ def _next_attempt(
     board: Board, run: Run, job: Job | None, failed: Execution, now: int, *, refused: bool
 ) -> tuple[Execution | None, str]:
     """Return the next attempt after a failed one, or why none follows although the job allows it."""
-    if job is None or failed.success:
+    if job is None or failed.success or failed.reason == Reason.OUTSIDE_WINDOW:
         return None, ""
 
     def attempt(taken: Container[Key]) -> Execution | None:
@@ -134,7 +134,12 @@ def _end_run(board: Board, step: Step, run: Run, job: Job | None, *, killed: boo
     """End a run whose last execution has ended: free its place, and set the job's status. `killed` says whether that
     execution was ended on request, and `odd` what is unusual about it."""
     board.end_run(run)
-    if job is None or not run.ran:
+    if job is None:
+        return
+    if not run.ran:
+        first = next(iter(run.executions.values()))
+        if first.left_out:
+            step.set_state(board.states, job.name, _after_missed(board, job, first))
         return
     state, status = board.state(job.name), run.status()
     if run.group >= state.status_group:
@@ -159,14 +164,19 @@ def count_missed(board: Board, step: Step, result: Execution) -> None:
     """Count a run that should have taken place and did not. The job counts as failed until a newer run succeeds. Its
     check status doesn't change."""
     job = board.job_of(result)
-    if job is None:
-        return
+    if job is not None:
+        state = _after_missed(board, job, result)
+        step.set_state(board.states, job.name, counted(state, result, board.folded_of(job.name)))
+
+
+def _after_missed(board: Board, job: Job, result: Execution) -> JobState:
+    """Return the job's state with the status and the outage that follow from a missed run."""
     state = board.state(job.name)
     newest = max(result.group, result.last)
-    if newest >= state.status_group:
-        state = msgspec.structs.replace(state, status=JobStatus.FAILED, status_group=newest)
-        state = did_not_run(board, state, job, result)
-    step.set_state(board.states, job.name, counted(state, result, board.folded_of(job.name)))
+    if newest < state.status_group:
+        return state
+    state = msgspec.structs.replace(state, status=JobStatus.FAILED, status_group=newest)
+    return did_not_run(board, state, job, result)
 
 
 def replace(board: Board, step: Step, execution: Execution) -> None:

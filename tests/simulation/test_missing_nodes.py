@@ -13,6 +13,7 @@ from dkronpy.model.member import Member, MemberStatus
 from dkronpy.model.units import SECOND
 from dkronpy.planning.board import Board
 from dkronpy.planning.missing_nodes import MAX_AWAITING
+from dkronpy.planning.plan import plan
 from dkronpy.planning.step import Step
 from tests.conftest import FULL
 from tests.simulation.test_scheduling import check, quiet, run
@@ -305,6 +306,85 @@ def test_a_fire_whose_node_is_back_keeps_its_place() -> None:
     world.come("n1")
     world.advance(120 * SECOND)
     assert [e.state for e in outcomes(world, gone, back)] == [State.SUCCESS] * 8
+
+
+@pytest.mark.parametrize(
+    "how",
+    [{}, {"concurrency": Concurrency.QUEUE}, {"concurrency_groups": ("db",)}, {"wait_for_target": MINUTE}],
+    ids=["allow", "queue", "group", "wait_for_target"],
+)
+def test_runs_that_wait_for_a_node_expire_while_no_server_runs(how: dict[str, object]) -> None:
+    world = start(**how)
+    gone = world.now
+    world.leave("n1")
+    world.trigger("job")
+    world.advance(30 * SECOND)
+    world.crash()
+    world.advance(45 * SECOND)
+    world.come("n1")
+    world.take_lead()
+    world.advance(MINUTE)
+    expired = outcomes(world, gone - 1, gone + 14 * SECOND)
+    assert [(e.state, e.reason) for e in expired] == [(State.MISSED, Reason.OUTSIDE_WINDOW)] * 15
+    assert [e.state for e in outcomes(world, gone + 16 * SECOND, gone + 30 * SECOND)] == [State.SUCCESS] * 14
+
+
+@pytest.mark.parametrize("paused", [False, True], ids=["behind a run", "paused"])
+def test_runs_that_wait_for_more_than_a_node_survive_an_outage(paused: bool) -> None:
+    world = start(schedule="@manually", concurrency=Concurrency.QUEUE)
+    world.rng.randrange = lambda *_: 5 * MINUTE  # type: ignore[method-assign]
+    world.leave("n1")
+    for _ in range(2):
+        world.trigger("job")
+        world.advance(SECOND)
+    world.pause(paused)
+    world.come("n1")
+    world.advance(SECOND)
+    world.crash()
+    world.advance(2 * MINUTE, SECOND)
+    world.take_lead()
+    world.advance(SECOND)
+    world.pause(False)
+    world.advance(11 * MINUTE, SECOND)
+    assert [e.state for e in world.history.values()] == [State.SUCCESS] * 2
+
+
+def die_before_sending(world: World) -> Execution:
+    """Let the leader die between the commit of a step and its orders. Return the step's one execution."""
+    assert world.board is not None
+    for _, tell in world.unseen:
+        tell(world.board)
+    step = plan(world.board, world.now, 100)
+    assert step is not None
+    world._commit(step)
+    world.crash()
+    (execution,) = step.decided
+    return execution
+
+
+@pytest.mark.parametrize(("outage", "state"), [(50, State.SUCCESS), (70, State.MISSED)])
+def test_an_order_that_never_arrived_expires_with_the_window(outage: int, state: State) -> None:
+    world = start(schedule="0 5 * * * *", retries=1, retry=Retry(on=RetryTarget.ANY))
+    world.now += 5 * MINUTE - world.now % (60 * MINUTE)
+    ordered = die_before_sending(world)
+    world.advance(outage * SECOND)
+    world.take_lead()
+    world.advance(10 * SECOND)
+    assert {key: e.state for key, e in world.history.items()} == {ordered.key: state}
+    assert not world.store.runs
+    missed, job = state is State.MISSED, world.store.states["job"]
+    assert bool(world.nodes["n1"].starts) is not missed
+    assert (job.missed_count, job.status is JobStatus.FAILED, job.outage is not None) == (missed, missed, missed)
+
+
+def test_the_order_of_a_run_started_by_hand_does_not_expire() -> None:
+    world = start(schedule="@manually")
+    world.trigger("job")
+    die_before_sending(world)
+    world.advance(10 * MINUTE, MINUTE)
+    world.take_lead()
+    world.advance(5 * SECOND)
+    assert [e.state for e in world.history.values()] == [State.SUCCESS]
 
 
 @pytest.mark.parametrize("seed", range(200 if FULL else 12))
