@@ -175,6 +175,11 @@ class Gossip:
         """Close the sockets without telling the other members."""
         self._driver.close()
 
+    def announce_stop(self) -> None:
+        """Tell the other members that this node is stopping, without waiting. They see it as failed at once, and so
+        still expect it back."""
+        self._driver.do(self._serf.stop)
+
     async def leave(self, *, forget: bool = False) -> None:
         """Tell the other members that this node is leaving, and wait until they know, for about ten seconds at most.
         With `forget`, this node doesn't rejoin them after a restart."""
@@ -362,16 +367,21 @@ class Gossip:
         return True
 
     async def _rejoin(self) -> None:
-        """Try to join the members from before the restart, until one answers or another node has found this one."""
+        """Try to join the members from before the restart, until one answers or another node has found this one.
+
+        The first attempt is made in any case. Gossip may have told this node of others by then, but only the answer to
+        a join tells it that they take it for dead."""
         remembered = [at for name, at in self._remembered.members.items() if name != self._settings.name]
         for pause in pauses(self._settings.profile.reconnect_interval / SECOND):
-            if not remembered or self._leaving or self._has_peers():
+            if not remembered or self._leaving:
                 return
             self._rng.shuffle(remembered)
             for address in remembered:
                 if await self._join(address):
                     return
             await asyncio.sleep(pause)
+            if self._has_peers():
+                return
 
     def _has_peers(self) -> bool:
         return sum(member.alive for member in self.members()) > 1

@@ -157,6 +157,10 @@ class Serf:
         self._intents.add(encode_serf(leave), done=gone)
         self._swim.outlet.wake()
 
+    def stop(self) -> None:
+        """Tell all members that this node is stopping, and may come back. They see it as failed."""
+        self._swim.stop()
+
     def force_leave(self, name: str) -> None:
         """Tell all members that another one has left. If it is alive, it refutes that."""
         leave = LeaveIntent(self._clock.increment(), name)

@@ -140,6 +140,16 @@ class Swim:
         else:
             done()
 
+    def stop(self) -> None:
+        """Tell the others that this node is dead. As the message names no sender, they take it for failed, not for
+        left. Each of them gets it at once, because the process may end before the next round of gossip."""
+        self._leaving = True
+        dead = Dead(self.me.incarnation, self.me.name, "")
+        self.outlet.broadcast(dead, self.me.name)
+        for node in self.nodes:
+            if not node.gone and node is not self.me:
+                self.outlet.send_alone(node.address, [dead], node)
+
     def others_alive(self) -> bool:
         """Whether any other node is alive."""
         return any(not node.gone and node is not self.me for node in self.nodes)
@@ -383,7 +393,9 @@ class Swim:
         self.announce()
 
     def announce(self) -> None:
-        """Announce that this node is alive, with a new incarnation."""
+        """Announce that this node is alive, with a new incarnation, unless it has said that it is going."""
+        if self._leaving:
+            return
         me = self.me
         me.state = NodeState.ALIVE
         me.incarnation = min(me.incarnation + 1, _LAST_INCARNATION)

@@ -219,6 +219,16 @@ async def test_a_restarted_node_tries_known_members_until_one_answers(tmp_path: 
             await settled([first, second], {"n1", "n2"})
 
 
+async def test_a_restarted_node_joins_even_if_it_has_heard_of_others(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(Gossip, "_has_peers", lambda _: True)
+    async with our_node(tmp_path, "n2", profile=FAST) as second:
+        GossipFiles(tmp_path / "n1").save(Remembered({"n2": second.address}))
+        async with our_node(tmp_path, "n1", profile=FAST) as first:
+            await settled([first, second], {"n1", "n2"})
+
+
 def _holds(file: Path, text: str) -> bool:
     return file.exists() and text in file.read_text()
 

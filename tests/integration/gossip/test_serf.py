@@ -97,6 +97,21 @@ async def test_a_killed_node_fails_and_may_return(tmp_path: Path, key: str | Non
             await first.sees("second", "left")
 
 
+async def test_serf_sees_a_node_that_announces_its_stop_as_failed(tmp_path: Path) -> None:
+    """The node still answers pings, so only its message can have told serf."""
+    with serf_agent(tmp_path, "theirs") as serf:
+        async with our_node(tmp_path, "ours") as ours:
+            assert await ours.gossip.join([serf.address]) == 1
+            await serf.sees("ours", "alive")
+            ours.gossip.announce_stop()
+            await serf.sees("ours", "failed")
+            address = ours.address
+            await ours.vanish()
+        async with our_node(tmp_path, "ours", address=address) as ours:
+            assert await ours.gossip.join([serf.address]) == 1
+            await serf.sees("ours", "alive")
+
+
 async def test_queries_and_events_reach_both_sides(tmp_path: Path) -> None:
     """Two serf agents and three of our nodes acknowledge and answer, also through relays."""
     async with AsyncExitStack() as nodes:

@@ -119,6 +119,24 @@ def test_a_node_that_leaves_is_seen_as_left() -> None:
     assert agree(nodes, LEFT, {leaver.name})
 
 
+@pytest.mark.parametrize("lingers", [0, 5], ids=["ends at once", "hands over first"])
+def test_a_node_that_stops_has_failed_at_once_and_may_return(lingers: int) -> None:
+    network = Network(9, loss=0.05)
+    stopped, *nodes = settled(network, 30)
+    stopped.do(stopped.serf.stop)
+    stopped.do(lambda: stopped.serf.set_tags({"too": "late"}))
+    network.run(lingers * SECOND)
+    network.kill(stopped)
+    assert network.run(SECOND // 2, lambda: agree(nodes, FAILED, {stopped.name}))
+    back = network.add(stopped.name, address=stopped.address)
+    network.join(back, nodes[0])
+    nodes.append(back)
+    assert network.run(2 * SECOND, lambda: agree(nodes, ALIVE, names(nodes)))
+    network.watch_failures = True
+    network.run(10 * SECOND)
+    assert network.failures == []
+
+
 @pytest.mark.parametrize("known", [True, False])
 def test_a_failed_node_that_is_forced_to_leave_has_left_and_may_return(known: bool) -> None:
     """A node that joined after the failure doesn't know the failed one."""
