@@ -19,7 +19,7 @@ from dkronpy.history.contract import AuditQuery, History, Query
 from dkronpy.model.activity import AuditEntry
 from dkronpy.model.execution import Execution, OutputChunk
 from dkronpy.model.figures import JobFigures
-from dkronpy.model.records import Epoch
+from dkronpy.model.records import Epoch, Pause
 from dkronpy.store.contract import MAX_PARTS, Delete, Operation, Put, Store
 
 AHEAD: Final = 1000
@@ -37,9 +37,17 @@ _OUTPUT_AT_ONCE: Final = 1_000_000
 
 
 async def restore(
-    path: Path, store: Store, history: History, keys: Keys, *, overwrite: bool, progress: Callable[[int], None]
+    path: Path,
+    store: Store,
+    history: History,
+    keys: Keys,
+    *,
+    overwrite: bool,
+    progress: Callable[[int], None],
+    paused_at: int | None = None,
 ) -> int:
-    """Restore everything. Calls `progress(lines written)` on the way, and returns the total.
+    """Restore everything. Calls `progress(lines written)` on the way, and returns the total. With `paused_at` (ns), a
+    pause under which nothing of the backup starts replaces the backup's own.
 
     Raises BackupError, StoreError and HistoryError. After the latter two, the target may contain a part of the backup,
     and the next restore needs `overwrite`."""
@@ -48,11 +56,16 @@ async def restore(
     await _check_no_leader(store, keys)
     await _make_empty(store, history, keys, overwrite=overwrite)
     done = await _write_history(path, history, progress) + await _write_acts(path, history, keys)
+    if paused_at is not None:
+        pause = Pause(paused_at, reason="restored from a backup", by="dkron restore", restored=True)
+        await store.commit([], [Put(keys.pause(), encode(pause))])
     first: list[Operation] = []
     last: list[Operation] = []
     for line in read(path):
         if isinstance(line, Value) and not _moves(line, history, keys):
             put = Put(keys.root + line.key, line.value)
+            if put.key == keys.pause() and paused_at is not None:
+                continue
             if put.key == keys.epoch():
                 put = Put(put.key, encode(_raised(keys.epoch.decode(put.value))))
             (last if keys.split(put.key)[0] in _LAST else first).append(put)

@@ -37,8 +37,12 @@ The servers can keep running: the backup is a consistent snapshot. Only its
 owner can read FILE."""
 _MORE_RESTORE: Final = f"""{_MORE}
 Checks the file before it writes anything. The store and the history must be
-empty; --overwrite empties them first."""
+empty; --overwrite empties them first.
+
+To try out a backup, use --paused: until `dkron unpause`, the servers start
+nothing that the backup holds or that comes due, and send no notifications."""
 _OVERWRITE: Final = "--overwrite"
+_PAUSED: Final = "--paused"
 
 
 def add_commands(commands: Subcommands) -> None:
@@ -61,6 +65,7 @@ def _described_restore() -> Parser:
     parser = make_parser("dkron restore", _RESTORE, _MORE_RESTORE, ["dkron restore cluster.dkron --backend etcd …"])
     parser.add_argument("file", metavar="FILE")
     parser.add_argument(_OVERWRITE, action="store_true", help="empty the store and the history first")
+    parser.add_argument(_PAUSED, action="store_true", help="run no job and notify nobody until `dkron unpause`")
     add_agent_arguments(parser, [Group.STORAGE])
     return parser
 
@@ -105,13 +110,16 @@ def run_restore(context: Context, arguments: Namespace) -> Exit:
     from dkronpy.catalog.writing import first_names
     from dkronpy.config import Backend
 
-    overwrite = _OVERWRITE in arguments.words
-    path, settings = _located("restore", [word for word in arguments.words if word != _OVERWRITE])
+    overwrite, paused = _OVERWRITE in arguments.words, _PAUSED in arguments.words
+    paused_at = time.time_ns() if paused else None
+    path, settings = _located("restore", [word for word in arguments.words if word not in (_OVERWRITE, _PAUSED)])
 
     async def work(store: Store, history: History) -> tuple[int, list[str]]:
         keys, sealing = Keys(settings.keyspace), _sealing(settings)
         with Progress("lines restored:") as progress:
-            done = await restore(path, store, history, keys, overwrite=overwrite, progress=progress.update)
+            done = await restore(
+                path, store, history, keys, overwrite=overwrite, progress=progress.update, paused_at=paused_at
+            )
         return done, await unreadable(store, keys, sealing)
 
     async def alone() -> tuple[int, list[str]]:
@@ -122,7 +130,10 @@ def run_restore(context: Context, arguments: Namespace) -> Exit:
             return await _opened(settings, work)
 
     done, locked = _run(alone())
-    context.output.done({"file": str(path), "lines": done, "unreadable": locked}, f"Restored {path}: {done} lines.")
+    message = f"Restored {path}: {done} lines."
+    if paused:
+        message += "\nScheduling and notifications are paused. To resume them: dkron unpause"
+    context.output.done({"file": str(path), "lines": done, "paused": paused, "unreadable": locked}, message)
     if locked:
         context.note(
             f"dkron: warning: no key here decrypts {first_names(locked)}. Start the servers with the old cluster's "

@@ -411,6 +411,15 @@ class Board(Definitions):
         """Whether all scheduling is paused now."""
         return self.pause is not None and self.pause.holds
 
+    @property
+    def on_trial(self) -> bool:
+        """Whether the pause of `dkron restore --paused` still lasts."""
+        return self.pause is not None and self.pause.trial
+
+    def from_backup(self, fire: int) -> bool:
+        """Whether a run for this time (ns) belongs to a backup that is being tried out."""
+        return self.pause is not None and self.pause.trial and fire <= self.pause.since
+
     def job_of(self, execution: Execution) -> Job | None:
         """Return the job an execution belongs to; None if it was deleted, even if a new job has its name."""
         return None if execution.group <= self.purging.get(execution.job, -1) else self.jobs.get(execution.job)

@@ -6,7 +6,8 @@ import heapq
 
 import msgspec
 
-from dkronpy.model.execution import Reason, State
+from dkronpy.model.execution import Execution, Reason, State
+from dkronpy.model.job import Job
 from dkronpy.model.order import Key, Kill
 from dkronpy.planning.adoption import adopt_edits, forget_deleted
 from dkronpy.planning.backfills import start_backfills
@@ -146,6 +147,8 @@ def _start_retries(board: Board, step: Step, now: int) -> None:
             result = msgspec.structs.replace(execution, state=State.KILLED, finished=now, error="the job was deleted")
             end_execution(board, step, result, now)
             continue
+        if _withheld(board, step, job, execution, now):
+            continue
         spool = board.spools.get(execution.node, "")
         sent = msgspec.structs.replace(execution, state=State.DISPATCHED, epoch=board.epoch, spool=spool)
         replace(board, step, sent)
@@ -168,11 +171,21 @@ def _resend_orders(board: Board, step: Step, now: int) -> None:
         if job is None:
             board.inbox.lost.append((key, "the job was deleted before its order was confirmed"))
             continue
-        if order_expired(board, job, execution, now):
-            missed = Blocker(Reason.OUTSIDE_WINDOW).record(execution, State.MISSED, finished=now)
-            end_execution(board, step, missed, now)
+        if _withheld(board, step, job, execution, now):
             continue
         if not execution.spool:
             execution = msgspec.structs.replace(execution, spool=spool)
             replace(board, step, execution)
         order(board, step, job, execution)
+
+
+def _withheld(board: Board, step: Step, job: Job, execution: Execution, now: int) -> bool:
+    """End an execution whose order may no longer be sent. Return whether it has ended."""
+    if board.from_backup(execution.fire):
+        reason, state = Reason.PAUSED, State.SKIPPED
+    elif order_expired(board, job, execution, now):
+        reason, state = Reason.OUTSIDE_WINDOW, State.MISSED
+    else:
+        return False
+    end_execution(board, step, Blocker(reason).record(execution, state, finished=now), now)
+    return True

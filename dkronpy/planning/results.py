@@ -96,7 +96,7 @@ def end_execution(board: Board, step: Step, result: Execution, now: int, report:
     step.results.append((result, report))
     run.put(result)
     odd = ""
-    if job is not None:
+    if job is not None and result.state is not State.SKIPPED:
         if result.success:
             odd = oddity(job, board.state(job.name), result)
         state = counted(board.states.get(job.name, JobState()), result, board.folded_of(job.name))

@@ -89,8 +89,11 @@ def _decide(
 
 
 def _may_not_run(board: Board, job: Job, record: TriggerRecord, now: int) -> Reason | None:
-    """Return why a trigger may not run, or None if it may. A request to run a job now is always carried out. Runs that
-    a parent starts, or that were requested for a later time, follow the rules for fires."""
+    """Return why a trigger may not run, or None if it may. A request to run a job now is carried out, unless it comes
+    from a backup that is being tried out. Runs that a parent starts, or that were requested for a later time, follow
+    the rules for fires."""
+    if board.from_backup(record.at):
+        return Reason.PAUSED
     if record.kind is not Trigger.PARENT and not record.planned:
         return None
     if board.pause is not None and board.pause.covers(record.at):

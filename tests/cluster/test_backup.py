@@ -14,6 +14,7 @@ import pytest
 from dkronpy.backup.file import Run, read
 from tests.support.etcd import Etcd
 from tests.support.forked import ROOT
+from tests.support.mail_server import HOST, mail_server
 from tests.support.processes import Agent, Witness, until
 
 SECOND = 1_000_000_000
@@ -104,3 +105,53 @@ def test_backing_up_an_embedded_store_in_use(agent: Agent, make_agent: Callable[
     found = groups()
     assert before <= set(found)
     assert {after - before for before, after in pairwise(found)} == {1}
+
+
+def test_trying_out_a_backup(agent: Agent, make_agent: Callable[..., Agent], witness: Witness, tmp_path: Path) -> None:
+    """Until the pause ends, no fire and no retry runs, and the notification about the failed run is kept."""
+    file = tmp_path / "backup"
+    agent.job("tick", witness.note(), schedule="@every 1s", catchup={"window": "1h"})
+    agent.job("flaky", f"{witness.note()}; false", retries=100, retry={"initial": "1s", "factor": 1})
+    agent.run("flaky")
+    until(lambda: len(agent.executions("flaky")) > 1, 60, "a retry follows")
+    agent.kill()
+    dkron("backup", str(file), f"--data-dir={agent.data}")
+    other = make_agent("other")
+    assert "dkron unpause" in dkron("restore", str(file), "--paused", f"--data-dir={other.data}")
+    until(lambda: not agent.runs(), 60, "the old server's runs end")
+    before = witness.lines()
+    other.options = ["--notify-after=0s"]
+    with mail_server() as server:
+        other.start()
+        mail = {"to": ["ops@example.com"], "host": HOST, "port": server.port}
+        assert other.call("PUT", "/v1/channels/ops", {"mail": mail, "default": True}).status == 201
+        other.job("bad", "false")
+        assert other.ended("bad", other.run("bad"))["state"] == "failed"
+        until(lambda: other.get("/v1/notifications"), 60, "a notification is made")
+        fired = len(other.executions("tick"))
+        until(lambda: len(other.executions("tick")) >= fired + 2, 60, "more fires are decided")
+        assert other.executions("tick")[-1]["reason"] == "paused"
+        assert (witness.lines(), len(server.mails)) == (before, 0)
+        other.post("/v1/unpause")
+        until(lambda: server.mails and len(witness.lines()) > len(before), 60, "jobs run and mails are sent")
+
+
+def test_secrets_work_after_a_move_if_another_server_leads(
+    agent: Agent, make_agent: Callable[..., Agent], tmp_path: Path
+) -> None:
+    file, place = tmp_path / "backup", tmp_path / "etcd"
+    assert agent.call("PUT", "/v1/secrets/db", {"value": "hunter2"}).status == 201
+    assert agent.call("PUT", "/v1/channels/ops", {"webhook": {"url": "http://127.0.0.1:1/hunter2"}}).status == 201
+    agent.kill()
+    dkron("backup", str(file), f"--data-dir={agent.data}")
+    place.mkdir()
+    with Etcd(place) as etcd:
+        other = make_agent("other")
+        dkron("restore", str(file), f"--data-dir={other.data}", *etcd.options)
+        other.options = [*etcd.options, f"--encrypt={dkron('keygen').strip()}"]
+        other.start()
+        assert ["store.key" in warning for warning in other.get("/health")["warnings"]] == [True, True]
+        agent.options = [*other.options, "--bootstrap-expect=3"]  # so that it wins no election
+        agent.launch()
+        until(lambda: "warnings" not in other.get("/health"), 60, "the leader can read the secrets")
+        assert other.get("/health")["leader"]
