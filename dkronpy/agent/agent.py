@@ -388,6 +388,7 @@ class Agent:
             os._exit(1)
         log.info("stopping; runs in flight continue")
         self._stop.set()
+        self._gossip.announce_stop()
 
     def _look_for_triggers(self) -> None:
         """Handle USR1. On a node that is not a server it does nothing, but without a handler it would end the

@@ -88,7 +88,7 @@ class Leader:
             board.outbox.notifications,
             resources.send,
             self._delivered,
-            may_send=resources.holds_lease,
+            may_send=lambda: resources.holds_lease() and not board.on_trial,
             now=resources.now,
         )
         self._executors = ExecutorKeeper(resources, self.sessions.offers)

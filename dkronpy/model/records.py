@@ -51,6 +51,8 @@ class Pause(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     until: int = 0
     reason: str = ""
     by: str = ""
+    restored: bool = False
+    """Whether a backup was restored with this pause. It then also covers the time before `since`."""
 
     @property
     def holds(self) -> bool:
@@ -59,7 +61,12 @@ class Pause(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
     def covers(self, time: int) -> bool:
         """Whether a fire at this time (ns) is skipped."""
-        return self.since < time and (not self.until or time <= self.until)
+        return (self.restored or self.since < time) and (not self.until or time <= self.until)
+
+    @property
+    def trial(self) -> bool:
+        """Whether a backup is being tried out: nothing that it holds may start, and nobody is notified."""
+        return self.restored and self.holds
 
 
 class ClusterSettings(Document, frozen=True, gc=False, omit_defaults=True):

@@ -39,3 +39,27 @@ def test_a_job_missed_while_its_machine_was_off_runs_once(agent: Agent, tmp_path
         assert {(e["state"], e["reason"]) for e in older} == {("missed", "superseded")}
     finally:
         laptop.clean_up()
+
+
+def test_a_stopped_node_is_not_alive_and_its_runs_wait_for_it(agent: Agent, tmp_path: Path) -> None:
+    """Its stop is known when its process has ended, long before gossip could find out by itself."""
+    laptop = ClusterNode(tmp_path, "laptop", [], server=False)
+
+    def status() -> str | None:
+        return next((m["statusText"] for m in agent.get("/v1/members") if m["Name"] == "laptop"), None)
+
+    try:
+        laptop.start([f"127.0.0.1:{agent.gossip_port}"])
+        until(lambda: status() == "alive", 60, "the laptop joins")
+        agent.job("backup", "true", tags={"node": "laptop"}, catchup={"window": "1h"})
+        assert agent.ended("backup", agent.run("backup"))["state"] == "success"
+        laptop.signal(signal.SIGTERM)
+        assert laptop.wait(30) == 0
+        assert status() == "failed"
+        group = agent.run("backup")
+        until(lambda: agent.executions("backup")[-1]["error"] == "laptop is away", 60, "the run waits")
+        laptop.start([f"127.0.0.1:{agent.gossip_port}"])
+        assert agent.ended("backup", group)["state"] == "success"
+        assert status() == "alive"
+    finally:
+        laptop.clean_up()
