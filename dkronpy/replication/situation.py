@@ -127,11 +127,13 @@ class Situation:
     def report(self, problem: str) -> None:
         """Say why this server can't use its store; "" if it can. Brief problems are not logged."""
         now = time.monotonic()
-        if not self.problem:
-            self._problem_since = now
-        self.problem = problem
-        if problem != self._logged and now - self._problem_since >= _REPORTED_AFTER:
-            log.warning("%s", problem or "this server can use its store")
+        if problem != self.problem:
+            self.problem, self._problem_since = problem, now
+        if self._logged and not problem:
+            log.info("this server can use its store")
+            self._logged = ""
+        elif problem != self._logged and now - self._problem_since >= _REPORTED_AFTER:
+            log.warning("%s", problem)
             self._logged = problem
 
     def warn(self, subject: str, warning: str) -> None:
