@@ -13,7 +13,7 @@ from dkronpy.agent.startup import StartError
 from dkronpy.config import Backend, Settings
 from dkronpy.history.contract import History, HistoryError, OutputLimit, everything
 from dkronpy.history.options import HistoryOptions
-from dkronpy.replication.files import DataDirectory, ReplicationError, Stage
+from dkronpy.replication.files import DataDirectory, Membership, ReplicationError, Stage
 from dkronpy.runner.spool import replace_file
 from dkronpy.store.contract import Store, StoreAccess, StoreError, StoreOptions
 
@@ -35,7 +35,7 @@ def _imported(module: str, what: str, extra: str) -> Any:
 def make_store(settings: Settings) -> Store:
     """Return the key-value store, not yet open. Raises StartError if its package is missing or an address is wrong."""
     backend, directory = settings.backend, DataDirectory(settings.data_dir)
-    if backend is Backend.EMBEDDED and in_own_etcd(settings):
+    if membership_of(settings).stage is Stage.MEMBER:
         return import_module("dkronpy.store.etcd.store").EtcdStore(StoreAccess([directory.etcd_address]))
     options = StoreOptions(
         directory.store,
@@ -56,10 +56,12 @@ def make_store(settings: Settings) -> Store:
         raise StartError(f"backend-machine: {error}") from error
 
 
-def in_own_etcd(settings: Settings) -> bool:
-    """Whether this server's embedded store is in the etcd that it runs. Raises StartError."""
+def membership_of(settings: Settings) -> Membership:
+    """Return where the server with these settings has its store. Raises StartError."""
+    if settings.backend is not Backend.EMBEDDED:
+        return Membership(Stage.OUTSIDE)
     try:
-        return DataDirectory(settings.data_dir).membership().stage is Stage.MEMBER
+        return DataDirectory(settings.data_dir).membership()
     except (ReplicationError, OSError) as error:
         raise unopened(settings, error) from error
 

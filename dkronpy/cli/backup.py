@@ -71,15 +71,14 @@ def _described_restore() -> Parser:
 
 
 def run_backup(context: Context, arguments: Namespace) -> Exit:
+    from dkronpy.agent.stores import membership_of
     from dkronpy.backup.file import BackupWriter
     from dkronpy.backup.take import PAGE, WHOLE, take
     from dkronpy.catalog.keys import Keys
-    from dkronpy.config import Backend
+    from dkronpy.replication.files import Stage
+    from dkronpy.store.embedded.store import SqliteStore
 
     path, settings = _located("backup", arguments.words)
-    embedded = settings.backend is Backend.EMBEDDED
-    if embedded and not (settings.data_dir / "store.db").exists():
-        raise CommandError(f"no store in the data directory {settings.data_dir}: set --data-dir", Exit.USAGE)
 
     async def work(store: Store, history: History) -> End:
         with BackupWriter(path) as writer, Progress("lines written:") as progress:
@@ -90,17 +89,44 @@ def run_backup(context: Context, arguments: Namespace) -> Exit:
                 writer.write,
                 backend=settings.backend,
                 now=time.time_ns(),
-                page=WHOLE if embedded else PAGE,
+                page=WHOLE if isinstance(store, SqliteStore) else PAGE,
                 progress=progress.update,
             )
             return writer.finish()
 
-    end = _run(_opened(settings, work))
+    async def of_any_stage() -> End:
+        stage = membership_of(settings).stage
+        if stage is Stage.NEW:
+            raise CommandError(f"no store in the data directory {settings.data_dir}: set --data-dir", Exit.USAGE)
+        return await (_of_member(context, settings, work) if stage is Stage.MEMBER else _opened(settings, work))
+
+    end = _run(of_any_stage())
     context.output.done(
         {"file": str(path), "values": end.values, "executions": end.executions, "sha256": end.sha256},
         f"Backed up {end.values} keys and {end.executions} executions to {path}.",
     )
     return Exit.OK
+
+
+async def _of_member(context: Context, settings: Settings, work: Callable[[Store, History], Awaitable[_T]]) -> _T:
+    """Call `work` with the store of a server that runs an etcd. If that does not answer, read its files."""
+    from tempfile import TemporaryDirectory
+
+    from dkronpy.agent.startup import StartError
+    from dkronpy.replication.files import DataDirectory
+    from dkronpy.replication.snapshots import pages_on_disk, write_store
+    from dkronpy.store.contract import Unavailable
+    from dkronpy.store.embedded.store import SqliteStore
+
+    try:
+        return await _opened(settings, work)
+    except StartError as error:
+        if not isinstance(error.__cause__, Unavailable):
+            raise
+    with TemporaryDirectory(dir=settings.data_dir) as folder:
+        copy = await write_store(Path(folder), pages_on_disk(DataDirectory(settings.data_dir)))
+        context.note("dkron: this server is stopped, so the backup lacks what other servers have stored since")
+        return await _opened(settings, work, SqliteStore(copy))
 
 
 def run_restore(context: Context, arguments: Namespace) -> Exit:
@@ -127,6 +153,7 @@ def run_restore(context: Context, arguments: Namespace) -> Exit:
             return await _opened(settings, work)
         private_directory(settings.data_dir)
         with lock(settings.data_dir):
+            _leave_cluster(settings, path, overwrite=overwrite)
             return await _opened(settings, work)
 
     done, locked = _run(alone())
@@ -141,6 +168,29 @@ def run_restore(context: Context, arguments: Namespace) -> Exit:
             "the key, you have to set these secrets again."
         )
     return Exit.OK
+
+
+def _leave_cluster(settings: Settings, backup: Path, *, overwrite: bool) -> None:
+    """If the server is one of several, let it continue alone. Raises CommandError, BackupError and OSError."""
+    from dkronpy.agent.stores import membership_of
+    from dkronpy.backup.file import read
+    from dkronpy.replication.files import DataDirectory, Stage
+
+    membership = membership_of(settings)
+    if membership.stage is Stage.ALONE:
+        return
+    directory = DataDirectory(settings.data_dir)
+    if not membership.cluster:
+        directory.set_store_aside()
+        return
+    if not overwrite:
+        raise CommandError(
+            f"{settings.data_dir} belongs to a cluster: stop all its servers and use --overwrite, which replaces the "
+            "data of all of them, or name another --data-dir"
+        )
+    for _ in read(backup):  # verify it before anything changes
+        pass
+    directory.start_over(membership)
 
 
 def _sealing(settings: Settings) -> Sealing:
@@ -164,14 +214,14 @@ def _located(command: str, arguments: Sequence[str]) -> tuple[Path, Settings]:
     return Path(files[0]), settings
 
 
-async def _opened(settings: Settings, work: Callable[[Store, History], Awaitable[_T]]) -> _T:
-    """Open the store and the history, and call `work` with them."""
+async def _opened(settings: Settings, work: Callable[[Store, History], Awaitable[_T]], store: Store | None = None) -> _T:
+    """Open the store, by default that of the settings, and the history. Call `work` with them."""
     from dkronpy.agent.stores import make_history, make_store, unopened
     from dkronpy.history.contract import HistoryError
     from dkronpy.store.contract import StoreError
 
     async with AsyncExitStack() as stack:
-        store = make_store(settings)
+        store = store or make_store(settings)
         history = make_history(settings, store)
         try:
             await store.open()
@@ -191,9 +241,10 @@ def _run(coroutine: Coroutine[Any, Any, _T]) -> _T:
     from dkronpy.backup.file import BackupError
     from dkronpy.gossip.context import GossipError
     from dkronpy.history.contract import HistoryError
+    from dkronpy.replication.files import ReplicationError
     from dkronpy.store.contract import StoreError
 
     try:
         return asyncio.run(coroutine)
-    except (BackupError, StartError, GossipError, StoreError, HistoryError) as error:
+    except (BackupError, StartError, GossipError, ReplicationError, StoreError, HistoryError) as error:
         raise CommandError(str(error)) from error

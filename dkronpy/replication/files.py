@@ -149,6 +149,12 @@ class DataDirectory:
             self.set_store_aside()
             mark_as_moved(self.store)
 
+    def start_over(self, membership: Membership) -> None:
+        """Let a stopped server continue its cluster alone, with an empty store. The other servers will join it."""
+        self.set_store_aside()
+        self.save(Membership(Stage.ALONE, membership.cluster, membership.generation + 1))
+        self.set_etcd_data_aside()
+
     def has_etcd_data(self) -> bool:
         return any(self.etcd_data.glob("member/wal/*.wal"))
 

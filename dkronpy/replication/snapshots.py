@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import fcntl
 import mmap
 import shutil
-import sqlite3
 from collections.abc import AsyncGenerator, AsyncIterable, Sequence
 from contextlib import AsyncExitStack
 from pathlib import Path
@@ -56,18 +56,18 @@ async def recovered_store(directory: DataDirectory, keys: Keys, snapshot: Path |
     Raises ReplicationError."""
     try:
         if snapshot is None:
-            draft = await write_store(directory.path, _pages_in(directory.etcd_data / "member/snap/db"))
+            draft = await write_store(directory.path, pages_on_disk(directory))
         else:
             _delete(draft := directory.path / _DRAFT)
             await asyncio.to_thread(shutil.copyfile, snapshot, draft)
         await _raise_epoch(draft, keys)
-    except (StoreError, OSError, ValueError, sqlite3.Error) as error:
+    except (ReplicationError, StoreError, OSError, ValueError) as error:
         why = f"{error}".replace(str(directory.path / _DRAFT), "it")
         if snapshot is not None:
             raise ReplicationError(f"can't use the snapshot {snapshot}: {why}") from error
         newest = next(reversed(directory.all_snapshots()), "FILE")
         raise ReplicationError(
-            f"can't use the data of this server's etcd ({why}): recover on another server, or add --snapshot {newest}"
+            f"{why}; recover on another server, or add --snapshot {newest}"
         ) from error
     return draft
 
@@ -87,8 +87,15 @@ async def _raise_epoch(file: Path, keys: Keys) -> None:
         await store.close()
 
 
-async def _pages_in(file: Path) -> AsyncGenerator[Pairs]:
-    pairs = await asyncio.to_thread(_read, file)
+async def pages_on_disk(directory: DataDirectory) -> AsyncGenerator[Pairs]:
+    """Yield what a stopped etcd has stored. Raises ReplicationError."""
+    file = directory.etcd_data / "member/snap/db"
+    try:
+        pairs = await asyncio.to_thread(_read, file)
+    except BlockingIOError:
+        raise ReplicationError("its etcd runs, but has no majority: start the other servers, or stop it") from None
+    except (OSError, ValueError) as error:
+        raise ReplicationError(f"can't read {file}: {getattr(error, 'strerror', error)}") from error
     for start in range(0, len(pairs), _PAGE):
         yield pairs[start : start + _PAGE]
 
@@ -100,9 +107,12 @@ def _read(file: Path) -> Pairs:
 
     newest: dict[bytes, tuple[bytes, bytes]] = {}
     with file.open("rb") as opened:
-        data = mmap.mmap(opened.fileno(), 0, access=mmap.ACCESS_READ)
-    for (bucket, revision), value in bolt.entries(data):
-        if bucket == b"key":
-            pair = rpc.KeyValue.FromString(value)
-            newest[pair.key] = max(newest.get(pair.key, (b"", b"")), (revision, pair.value))
+        fcntl.flock(opened, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        try:
+            for (bucket, revision), value in bolt.entries(mmap.mmap(opened.fileno(), 0, access=mmap.ACCESS_READ)):
+                if bucket == b"key":
+                    pair = rpc.KeyValue.FromString(value)
+                    newest[pair.key] = max(newest.get(pair.key, (b"", b"")), (revision, pair.value))
+        finally:
+            fcntl.flock(opened, fcntl.LOCK_UN)  # the mapping would keep the lock
     return [(key.decode(), value) for key, (revision, value) in newest.items() if len(revision) == _REVISION]
