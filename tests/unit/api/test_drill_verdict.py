@@ -1,0 +1,95 @@
+"""The verdict of a drill."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any
+
+import pytest
+
+from dkronpy.api.drill_verdict import Evidence, Mishap, judge, silence
+from dkronpy.model.execution import Execution, Reason, State, Trigger
+from dkronpy.model.job import Job
+from dkronpy.model.units import SECOND
+
+ONE_NODE, EVERY_NODE = Job("a", tags={"server": "true:1"}), Job("a")
+FIRE = 100 * SECOND
+
+
+def ran(node: str = "s1", *, fire: int = FIRE, after: float = 0.01, **fields: Any) -> Execution:
+    fields = {"group": fire, "attempt": 1, "state": State.SUCCESS} | fields
+    return Execution("a", node=node, fire=fire, started=fire + int(after * SECOND), **fields)
+
+
+def unstarted(state: State, **fields: Any) -> Execution:
+    return Execution("a", FIRE, state=state, fire=FIRE, **fields)
+
+
+def told(*executions: Execution, job: Job = ONE_NODE, noted: Sequence[str] = ()) -> list[tuple[str, str, bool]]:
+    findings = judge(Evidence(job, [FIRE], executions, 100, [(FIRE, node) for node in noted]))
+    return [(finding.mishap, finding.detail, finding.open) for finding in findings]
+
+
+def test_one_start_on_time_is_no_finding() -> None:
+    assert told(ran(), noted=["s1"]) == []
+    assert told(ran(state=State.FAILED), ran(attempt=2, after=5)) == []
+    assert told(ran(), ran(group=FIRE + 1, trigger=Trigger.BACKFILL)) == []
+    assert told(ran("s1"), ran("s2"), job=EVERY_NODE) == []
+
+
+def test_a_late_start_counts_unless_the_job_has_asked_to_wait() -> None:
+    assert told(ran(after=2.5)) == [("late", "by 2.5 s", False)]
+    assert told(ran(after=2.5, waited_for=Reason.GROUP_FULL)) == []
+    assert told(unstarted(State.QUEUED, reason=Reason.OVERLAP)) == []
+
+
+@pytest.mark.parametrize(("noted", "nodes"), [(["s1", "s1"], "s1, s1"), (["s2"], "s1, s2")])
+def test_the_ledger_shows_a_second_start_that_the_history_hides(noted: list[str], nodes: str) -> None:
+    assert told(ran("s1"), noted=noted) == [("twice", f"started on {nodes}", False)]
+
+
+def test_the_history_shows_a_second_start_under_another_key() -> None:
+    twice = [("twice", "started on s1, s2", False)]
+    assert told(ran("s1"), ran("s2")) == twice
+    assert told(ran("s1"), ran("s2", group=FIRE + 1), job=EVERY_NODE) == twice
+
+
+def test_a_fire_that_has_not_started_is_missed_but_still_open() -> None:
+    assert told() == [("missed", "there is no record of it", True)]
+    ordered = unstarted(State.DISPATCHED, attempt=1, node="s1")
+    assert told(ordered) == [("missed", "s1 has not started it", True)]
+    assert told(ordered, noted=["s1"]) == []
+
+
+def test_a_lost_order_is_missed_unless_its_process_has_noted_its_start() -> None:
+    lost = unstarted(State.LOST, attempt=1, node="s1")
+    assert told(lost) == [("missed", "it was lost on s1 before it was seen to start", False)]
+    assert told(lost, noted=["s1"]) == []
+
+
+def test_a_fire_is_missed_on_the_node_that_was_away() -> None:
+    away = unstarted(State.MISSED, reason=Reason.NO_TARGET, error="s1 was away")
+    assert told(away, ran("s2"), job=EVERY_NODE) == [
+        ("missed", "it ran on s2, but not on every node: s1 was away", False)
+    ]
+
+
+@pytest.mark.parametrize(("state", "mishap"), [(State.MISSED, Mishap.MISSED), (State.SKIPPED, Mishap.SKIPPED)])
+def test_one_record_stands_for_several_fires(state: State, mishap: Mishap) -> None:
+    due = [FIRE, FIRE + SECOND, FIRE + 2 * SECOND]
+    executions = [unstarted(state, last=due[1], count=2), ran(fire=due[2])]
+    findings = judge(Evidence(ONE_NODE, due, executions, 100))
+    assert [(one.mishap, one.fire, one.open) for one in findings] == [(mishap, fire, False) for fire in due[:2]]
+
+
+@pytest.mark.parametrize(("kept", "missed"), [(1, [102]), (2, [100, 102])])
+def test_what_retention_may_have_deleted_is_not_missed(kept: int, missed: list[int]) -> None:
+    due = [FIRE, FIRE + SECOND, FIRE + 2 * SECOND]
+    assert [one.fire // SECOND for one in judge(Evidence(ONE_NODE, due, [ran(fire=due[1])], kept))] == missed
+
+
+@pytest.mark.parametrize(
+    ("starts", "longest"), [([11, 12, 16, 17, 19, 21, 29], 4), ([11, 12, 25], 13), ([11, 12], 18), ([5], 20)]
+)
+def test_a_silence_counts_in_full_if_it_begins_during_the_drill(starts: list[int], longest: int) -> None:
+    assert silence(starts, since=10, until=20, now=30) == longest
