@@ -916,6 +916,60 @@ paths:
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
         "421": {$ref: "#/components/responses/Misdirected"}
 
+  /v1/drill:
+    post:
+      tags: [cluster]
+      operationId: drill
+      x-needs: admin
+      summary: Kill or freeze the leader's agent in about three seconds. It comes back by itself.
+      description: >-
+        Creates a job that fires every second. Deleting it ends the drill; otherwise the servers delete it within three minutes.
+        The status is 409 if the cluster has no other server, is unhealthy or paused, or if a drill is under way.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [fault]
+              additionalProperties: false
+              properties:
+                fault: {$ref: "#/components/schemas/DrillFault"}
+                duration: {type: string, nullable: true, description: "How long a freeze lasts, from 1s to 30s. Default: 10s."}
+                node: {type: string, nullable: true, description: The server that must be the leader.}
+                dry_run: {type: boolean, nullable: true, description: Only say what would happen.}
+      responses:
+        "200":
+          description: What happens.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Drill"}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/Full"}
+    get:
+      tags: [cluster]
+      operationId: drillResult
+      x-needs: admin
+      summary: What the drill has shown. The status is 404 without a drill, and 409 if it was called off.
+      responses:
+        "200":
+          description: The drill is over.
+          content: {application/json: {schema: {$ref: "#/components/schemas/DrillResult"}}}
+        "204":
+          description: It is not over yet. Ask again.
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
   /v1/settings:
     get:
       tags: [cluster]
@@ -4236,7 +4290,7 @@ components:
     Action:
       type: string
       enum: [created, changed, enabled, disabled, deleted, restored, ran, ended, cleared, paused, resumed, drained, undrained, used, tested,
-        read, reported, imported, left, signed-in, signed-out, refused]
+        read, reported, imported, left, drilled, signed-in, signed-out, refused]
     Alarm:
       type: object
       description: A fault of the cluster.
@@ -4522,6 +4576,75 @@ components:
       properties:
         old: {}
         new: {}
+    Drill:
+      type: object
+      description: What a drill does.
+      required: [fault, node, pid, at, duration, supervisor, others, probe, no_probe]
+      properties:
+        fault: {$ref: '#/components/schemas/DrillFault'}
+        node: {type: string, description: The leader.}
+        pid: {type: integer, description: The process of its agent.}
+        at: {type: string, format: date-time}
+        duration: {type: string, description: How long it is frozen; `0s` for a kill.}
+        supervisor: {type: string, description: 'What is expected to start it again after a kill. Empty: the drill itself.'}
+        others:
+          type: array
+          items: {type: string}
+          description: The servers that can take over.
+        probe: {type: string, description: The temporary job that fires every second. Delete it to end the drill.}
+        no_probe: {type: string, description: 'Why that job can''t run, so that only the other jobs are judged; else empty.'}
+    DrillFault:
+      type: string
+      enum: [kill, freeze]
+    DrillFinding:
+      type: object
+      description: Fires of one job that met the same fate.
+      required: [job, count, first, detail]
+      properties:
+        job: {type: string}
+        count: {type: integer}
+        first: {type: string, format: date-time}
+        detail: {type: string, description: About the first of them.}
+    DrillResult:
+      type: object
+      description: What a fault has done. It covers the time from the probe's creation until shortly after the server is back.
+      required: [fault, node, at, passed, leader, leader_changes, takeover_seconds, back_seconds, pid, silence_seconds, jobs, fires, witnessed,
+        late, skipped, missed, twice, lost]
+      properties:
+        fault: {$ref: '#/components/schemas/DrillFault'}
+        node: {type: string}
+        at: {type: string, format: date-time}
+        passed: {type: boolean, description: 'Whether nothing was missed or run twice, and the server is back.'}
+        leader: {type: string, description: The server that leads now.}
+        leader_changes: {type: integer}
+        takeover_seconds: {type: number, nullable: true, description: From the fault until that server claimed the lead; null if the leader
+            has not changed.}
+        back_seconds: {type: number, nullable: true, description: From the fault until the agent ran again; null if it is not back and healthy.}
+        pid: {type: integer, nullable: true, description: The process of that agent.}
+        silence_seconds: {type: number, description: 'The longest time in which nothing started. With the probe, it is one second even without
+            a fault.'}
+        jobs: {type: integer, description: 'How many jobs had fires, including the probe.'}
+        fires: {type: integer}
+        witnessed: {type: integer, description: 'How many runs of the probe have noted their own start on their servers, apart from the
+            history.'}
+        late:
+          type: array
+          items: {$ref: '#/components/schemas/DrillFinding'}
+          description: Started a second or more after they were due.
+        skipped:
+          type: array
+          items: {$ref: '#/components/schemas/DrillFinding'}
+          description: 'Left out by the job''s own rules, such as `concurrency: forbid`.'
+        missed:
+          type: array
+          items: {$ref: '#/components/schemas/DrillFinding'}
+        twice:
+          type: array
+          items: {$ref: '#/components/schemas/DrillFinding'}
+        lost:
+          type: array
+          items: {$ref: '#/components/schemas/DrillFinding'}
+          description: Runs whose result became unknown, as when a container ends with its agent.
     EndedSessions:
       type: object
       description: How many sessions were ended.

@@ -238,7 +238,7 @@ class Agent:
         stack.callback(self._gossip.close)
         self._announce()
         if self._server is not None:
-            await self._server.open(stack, dialer)
+            await self._server.open(stack, dialer, self._faults)
         try:
             await self._node.open()
         except (RunnerError, OSError) as error:

@@ -11,6 +11,7 @@ from typing import Any
 
 from aiohttp import web
 
+from dkronpy.agent import drill
 from dkronpy.agent.activity_log import ActivityLog
 from dkronpy.agent.startup import StartError
 from dkronpy.agent.status import Faults, log_cluster
@@ -139,10 +140,12 @@ class Server:
         self.leadership = self._new_leadership()
         self._leading: asyncio.Task[None] | None = None
         self._stopping = False
+        self.drilled: drill.Drilled
 
-    async def open(self, stack: AsyncExitStack, dialer: Dialer) -> None:
-        """Open the store and the history. Raises StartError."""
+    async def open(self, stack: AsyncExitStack, dialer: Dialer, faults: Callable[[], Faults]) -> None:
+        """Open the store and the history. `faults` are the node's. Raises StartError."""
         self._dialer = dialer
+        self.drilled = drill.Drilled(self._settings, self._catalog, dialer, self._rpc_keys, self.leading, faults)
         stack.callback(self._failure_log.close)
         settings = self._settings()
         if self._activity_log is not None:
@@ -177,6 +180,7 @@ class Server:
 
         return {
             election_connections.PATH: election_connections.handler(settings.node_name, keys, self._received),
+            drill.PATH: self.drilled.handler(),
             survey.PATH: survey.handler(settings.node_name, keys, reply),
             **({} if self._replicated is None else {replicated.PATH: self._replicated.handler()}),
         }
@@ -346,6 +350,7 @@ class Server:
                 warnings=warnings,
                 stale_since=lambda: None if self.mirror.healthy else self.mirror.last_change,
                 sources=lambda: [] if self.job_directory is None else [self.job_directory.report],
+                ask_server=self.drilled.ask,
             ),
             self._job_json,
         )
@@ -403,6 +408,7 @@ class Server:
             self._watch_trigger_files,
             self._compare_clocks,
             self._run_catalog,
+            self.drilled.run,
         ]
         return [*parts, *optional]
 

@@ -19,6 +19,7 @@ from dkronpy.api.callers import Callers, note_refusal
 from dkronpy.api.channels import ChannelRoutes
 from dkronpy.api.cluster import ClusterRoutes, KeyringRoutes, SettingsRoutes
 from dkronpy.api.context import Context, Services
+from dkronpy.api.drill import DrillRoutes
 from dkronpy.api.events import Events
 from dkronpy.api.execution_reader import ExecutionReader
 from dkronpy.api.executions import ExecutionRoutes
@@ -100,6 +101,7 @@ def build(services: Services, job_json: JobJson) -> web.Application:
         ApplyRoutes(context),
         HealthRoutes(context),
         ClusterRoutes(context),
+        DrillRoutes(context),
         GraphRoutes(context),
         GroupRoutes(context),
         RoleRoutes(context),

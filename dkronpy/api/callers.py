@@ -137,6 +137,7 @@ _SAFE: Final = frozenset({"GET", "HEAD"})
 _KINDS: Final = {
     "calendars": (ObjectKind.CALENDAR, "calendar"),
     "channels": (ObjectKind.CHANNEL, "channel"),
+    "drill": (ObjectKind.NODE, ""),
     "groups": (ObjectKind.GROUP, "group"),
     "join-command": (ObjectKind.KEYRING, ""),
     "keyring": (ObjectKind.KEYRING, ""),

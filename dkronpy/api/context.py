@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
@@ -21,6 +21,7 @@ from dkronpy.history.contract import History
 from dkronpy.metrics import Metrics
 from dkronpy.model.access import Need
 from dkronpy.model.calendar import Calendar
+from dkronpy.model.drill import Condition, Strike
 from dkronpy.model.job import Job
 from dkronpy.model.member import Member, Peer
 from dkronpy.model.records import SourceReport
@@ -103,6 +104,8 @@ class Services:
     warnings: Callable[[], Sequence[str]]
     stale_since: Callable[[], int | None]
     sources: Callable[[], Sequence[SourceReport]]
+    ask_server: Callable[[Member, Strike | None], Awaitable[Condition]]
+    """Returns a server's condition for a drill, and gives it the strike, if any. Raises ConnectionError."""
 
 
 # ---- What the API builds from them.

@@ -214,7 +214,9 @@ def _located(command: str, arguments: Sequence[str]) -> tuple[Path, Settings]:
     return Path(files[0]), settings
 
 
-async def _opened(settings: Settings, work: Callable[[Store, History], Awaitable[_T]], store: Store | None = None) -> _T:
+async def _opened(
+    settings: Settings, work: Callable[[Store, History], Awaitable[_T]], store: Store | None = None
+) -> _T:
     """Open the store, by default that of the settings, and the history. Call `work` with them."""
     from dkronpy.agent.stores import make_history, make_store, unopened
     from dkronpy.history.contract import HistoryError

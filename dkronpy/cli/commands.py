@@ -47,6 +47,7 @@ SECTIONS: Final = {
         "cluster": "servers",
         "node": "nodes",
         "leave": "cluster",
+        "drill": "drill",
         "pause": "cluster",
         "unpause": "cluster",
         "settings": "settings",

@@ -25,6 +25,8 @@ if TYPE_CHECKING:
         ClusterStore,
         ConcurrencyGroup,
         Day,
+        Drill,
+        DrillResult,
         ExcludedTime,
         Execution,
         Executor,
@@ -537,6 +539,16 @@ class Client:
     def leave(self) -> None:
         """Make this server leave the cluster and stop."""
         self._ask("POST", "/v1/leave")
+
+    def drill(self, fault: str, *, duration: str | None = None, node: str = "", dry_run: bool = False) -> Drill:
+        """In about 3 s, `kill` the leader's agent, or `freeze` it for a `duration`. With `node`, only if that server
+        leads; with `dry_run`, only return what would happen. Raises `Conflict` if the cluster is not fit for it."""
+        body = {"fault": fault, "duration": duration, "node": node, "dry_run": dry_run}
+        return self._ask("POST", "/v1/drill", body=body)
+
+    def drill_result(self) -> DrillResult | None:
+        """Return what the drill has shown; None until it is over. Then delete its `probe`."""
+        return self._ask("GET", "/v1/drill")
 
     def drain(self, node: str) -> Member:
         """Drain a node, so that it gets no new runs."""

@@ -223,6 +223,71 @@ class Day(TypedDict):
     failed_count: int
 
 
+class Drill(TypedDict):
+    """What a drill does."""
+
+    fault: str
+    node: str
+    """The leader."""
+    pid: int
+    """The process of its agent."""
+    at: str
+    duration: str
+    """How long it is frozen; `0s` for a kill."""
+    supervisor: str
+    """What is expected to start it again after a kill. Empty: the drill itself."""
+    others: list[str]
+    """The servers that can take over."""
+    probe: str
+    """The temporary job that fires every second. Delete it to end the drill."""
+    no_probe: str
+    """Why that job can't run, so that only the other jobs are judged; else empty."""
+
+
+class DrillFinding(TypedDict):
+    """Fires of one job that met the same fate."""
+
+    job: str
+    count: int
+    first: str
+    detail: str
+    """About the first of them."""
+
+
+class DrillResult(TypedDict):
+    """What a fault has done. It covers the time from the probe's creation until shortly after the server is back."""
+
+    fault: str
+    node: str
+    at: str
+    passed: bool
+    """Whether nothing was missed or run twice, and the server is back."""
+    leader: str
+    """The server that leads now."""
+    leader_changes: int
+    takeover_seconds: float | None
+    """From the fault until that server claimed the lead; null if the leader has not changed."""
+    back_seconds: float | None
+    """From the fault until the agent ran again; null if it is not back and healthy."""
+    pid: int | None
+    """The process of that agent."""
+    silence_seconds: float
+    """The longest time in which nothing started. With the probe, it is one second even without a fault."""
+    jobs: int
+    """How many jobs had fires, including the probe."""
+    fires: int
+    witnessed: int
+    """How many runs of the probe have noted their own start on their servers, apart from the history."""
+    late: list[DrillFinding]
+    """Started a second or more after they were due."""
+    skipped: list[DrillFinding]
+    """Left out by the job's own rules, such as `concurrency: forbid`."""
+    missed: list[DrillFinding]
+    twice: list[DrillFinding]
+    lost: list[DrillFinding]
+    """Runs whose result became unknown, as when a container ends with its agent."""
+
+
 class ExcludedTime(TypedDict):
     """A time when a calendar excludes fires."""
 

@@ -44,6 +44,8 @@ class Action(StrEnum):
     """Finished runs of another system were added."""
     LEFT = "left"
     """A node was told to leave the cluster."""
+    DRILLED = "drilled"
+    """The leader was told to have itself killed or frozen."""
     SIGNED_IN = "signed-in"
     SIGNED_OUT = "signed-out"
     REFUSED = "refused"

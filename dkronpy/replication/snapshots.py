@@ -66,9 +66,7 @@ async def recovered_store(directory: DataDirectory, keys: Keys, snapshot: Path |
         if snapshot is not None:
             raise ReplicationError(f"can't use the snapshot {snapshot}: {why}") from error
         newest = next(reversed(directory.all_snapshots()), "FILE")
-        raise ReplicationError(
-            f"{why}; recover on another server, or add --snapshot {newest}"
-        ) from error
+        raise ReplicationError(f"{why}; recover on another server, or add --snapshot {newest}") from error
     return draft
 
 

@@ -13,6 +13,7 @@ from typing import Final, TypeVar
 from urllib.parse import quote, urlencode, urlsplit
 
 from dkronpy.config import Settings
+from dkronpy.model.drill import PROBE
 from dkronpy.model.execution import Execution
 from dkronpy.model.job import Job
 from dkronpy.notify.http import NotSent
@@ -185,7 +186,9 @@ def told_at_start(settings: Settings) -> Iterator[str]:
 
 def told_at_end(settings: Settings, job: Job) -> Iterator[str]:
     """Yield the receivers of a report on an execution that has ended. A job that says itself who is told gets no such
-    mail."""
+    mail, and the probe of a drill gets no report."""
+    if job.name == PROBE:
+        return
     if settings.mail_host and job.owner_email and job.notify.to is None:
         yield MAIL
     if settings.webhook_endpoint and settings.webhook_payload:

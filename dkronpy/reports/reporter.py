@@ -17,6 +17,7 @@ import msgspec
 from dkronpy.catalog.output_feed import OutputFeed
 from dkronpy.config import Settings
 from dkronpy.history.contract import History, HistoryError, StoredOutput
+from dkronpy.model.drill import PROBE
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.job import Job
 from dkronpy.model.order import Key, Started
@@ -76,7 +77,7 @@ class Reporter:
     def started(self, message: Started) -> None:
         """Report that a node has started an execution."""
         settings = self._settings()
-        if not any(told_at_start(settings)):
+        if not any(told_at_start(settings)) or message.key[0] == PROBE:
             return
         execution = self._board.execution(message.key)
         job = None if execution is None else self._board.job_of(execution)

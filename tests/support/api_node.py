@@ -32,6 +32,7 @@ from dkronpy.gossip.gossip import KeyReport
 from dkronpy.history.contract import History
 from dkronpy.history.sqlite.history import SqliteHistory
 from dkronpy.metrics import Metrics
+from dkronpy.model.drill import Condition, Strike
 from dkronpy.model.execution import Execution, OutputChunk, State
 from dkronpy.model.job import JobState
 from dkronpy.model.member import Member, Peer, PeerState
@@ -85,6 +86,8 @@ class FakeCluster:
     membership: Membership = field(default_factory=Membership)
     standings: list[Standing] = field(default_factory=list)
     removed: list[str] = field(default_factory=list)
+    conditions: dict[str, Condition] = field(default_factory=dict)
+    strikes: list[Strike] = field(default_factory=list)
 
     def members(self) -> Sequence[Member]:
         tags = {"dkron_server": "true", "server": "true", "role": "dkron", "region": "global", "node": self.name}
@@ -113,6 +116,10 @@ class FakeCluster:
 
     async def leave(self) -> None:
         self.left = True
+
+    async def ask(self, server: Member, strike: Strike | None) -> Condition:
+        self.strikes += [] if strike is None else [strike]
+        return self.conditions.get(server.name, Condition(100))
 
 
 @dataclass
@@ -217,6 +224,7 @@ async def api_node(
         warnings=lambda: node.warnings,
         stale_since=lambda: None if mirror.healthy else SEEN,
         sources=lambda: node.sources,
+        ask_server=cluster.ask,
     )
     # Not `catalog.run`: its periodic writes would change the store at times that tests can't foresee.
     running = [asyncio.create_task(mirror.run()), asyncio.create_task(catalog.auditor.run())]

@@ -22,6 +22,8 @@ SECRETS_HANDED_OUT = {"joinCommand", "keyring", "pingUrl"}
 """Operations that change nothing but return a secret."""
 OF_SESSIONS = {"endSession", "signOut", "endedAtProvider"}
 """Operations whose acts `test_sign_in.py` checks."""
+OF_DRILLS = {"drill"}
+"""Operations whose acts `test_drill.py` checks."""
 WITHOUT_ACT = {
     "previewCalendar": "changes nothing",
     "previewRecipients": "changes nothing",
@@ -100,7 +102,7 @@ def test_every_route_that_writes_is_tried() -> None:
         for method, operation in item.items()
         if method in ("post", "put", "patch", "delete")
     }
-    assert writing | SECRETS_HANDED_OUT == {step[0] for step in STEPS} | WITHOUT_ACT.keys() | OF_SESSIONS
+    assert writing | SECRETS_HANDED_OUT == {step[0] for step in STEPS} | WITHOUT_ACT.keys() | OF_SESSIONS | OF_DRILLS
 
 
 async def test_every_route_that_writes_leaves_an_act(tmp_path: Path) -> None:

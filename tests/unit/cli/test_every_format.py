@@ -43,6 +43,7 @@ OTHERS = {
     "dkron job create": "test_create.py",
     "dkron job edit": "test_edit.py",
     "dkron job take": "test_commands.py",
+    "dkron drill": "test_drill.py",
     "dkron leave": "test_commands.py",
     "dkron apply": "as dkron job apply: test_apply.py",
     "dkron job apply": "test_apply.py",

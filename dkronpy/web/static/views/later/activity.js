@@ -16,7 +16,7 @@ const MOST = 1000;
 const ACTIONS = {
   created: 'Created', changed: 'Changed', enabled: 'Enabled', disabled: 'Disabled', deleted: 'Deleted', restored: 'Restored', ran: 'Started', ended: 'Ended',
   cleared: 'Cleared history', paused: 'Paused', resumed: 'Resumed', drained: 'Drained', undrained: 'Undrained', used: 'Used', tested: 'Tested', read: 'Looked up', reported: 'Reported',
-  imported: 'Imported', left: 'Removed', 'signed-in': 'Signed in', 'signed-out': 'Signed out', refused: 'Refused',
+  imported: 'Imported', left: 'Removed', drilled: 'Drilled', 'signed-in': 'Signed in', 'signed-out': 'Signed out', refused: 'Refused',
 };
 
 /** For each kind of object: the word before its name, the word for all of them, and the view that shows one. */
