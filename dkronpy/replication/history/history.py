@@ -119,7 +119,10 @@ class ReplicatedHistory(SqliteHistory):
         self._start()
 
     async def end(self) -> None:
-        """Continue alone: apply what is left in the log, and delete it. Raises HistoryError; then call it again."""
+        """Continue alone: apply what is left in the log, and delete it. No other server may use the store. Raises
+        HistoryError; then call it again."""
+        if self._alone:
+            return
         self._switch(None)
         async with self._working:
             standing = await self._file.standing()

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from dkronpy.replication.history import follower, log, transfer, writer
+from dkronpy.replication.history import follower, history, log, transfer, writer
 from tests.support.machine import MEMORY
 from tests.support.replicas import Replicas
 
@@ -23,6 +23,7 @@ async def servers(monkeypatch: pytest.MonkeyPatch) -> AsyncGenerator[Replicas]:
     monkeypatch.setattr(log, "RETRY", 0.002)
     monkeypatch.setattr(writer, "GATHER", 0)
     monkeypatch.setattr(writer, "PATIENCE", 60)
+    monkeypatch.setattr(history, "PATIENCE", 60)
     monkeypatch.setattr(transfer, "PIECE", 16_384)
     with TemporaryDirectory(dir=MEMORY) as folder:
         replicas = Replicas(Path(folder))

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import random
+import sqlite3
+from contextlib import closing
 from typing import TYPE_CHECKING
 
 import pytest
 
 from dkronpy.history.contract import AuditQuery, HistoryError, HistoryFull, HistoryRejected, Query, Retention
+from dkronpy.history.sql.indexed_tables import STEP
+from dkronpy.leader.upkeep import index_outputs
 from dkronpy.model.activity import AuditEntry
 from dkronpy.model.execution import State
 from dkronpy.model.figures import Figures, JobFigures
@@ -154,6 +158,23 @@ async def test_the_leader_prunes_for_all_with_few_commits(servers: Replicas) -> 
         pass
     assert len((await servers.same())["execution"]) == 63 + 3 + 2
     assert sum(commits) < len(jobs)
+
+
+async def test_a_server_that_does_not_lead_indexes_its_own_file(servers: Replicas) -> None:
+    one, two = await servers.grown(2)
+    runs = [ran("a", T0 + number) for number in range(STEP + 1)]
+    await one.history.write(runs, [piece(run, 0, b"word") for run in runs])
+    await two.history.catch_up()
+
+    def blocks(server: Replica) -> int:
+        with closing(sqlite3.connect(server.path)) as connection:
+            return connection.execute("SELECT count(*) FROM output_words").fetchone()[0]
+
+    indexing = asyncio.create_task(index_outputs(two.history, lambda: False))
+    await comes_true(lambda: blocks(two))
+    indexing.cancel()
+    await asyncio.wait([indexing])
+    assert not blocks(one)
 
 
 async def test_readers_hear_of_output_that_another_server_writes(servers: Replicas) -> None:
