@@ -45,6 +45,7 @@ class Catalog:
         self.mirror = mirror
         self.now = now
         self.feed = OutputFeed()
+        history.listen(self.feed.grew)
         self.auditor = Auditor(store, mirror, now, archive)
         if archive is not None:
             store = ArchivedStore(store, mirror.keys, archive)

@@ -173,6 +173,7 @@ class ExternalRuns(Writer):
 
     async def _copy_output(self, old: Key, new: Key) -> None:
         """Copy output that arrived before the name of the host."""
+        await self._history.catch_up()
         offset = 0
         while (piece := await self._history.output(*old, offset=offset, limit=_PIECE)).data:
             await self._history.write_output(OutputChunk(*new, piece.start, piece.data))

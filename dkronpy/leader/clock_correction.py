@@ -183,6 +183,7 @@ class ClockCorrection:
     async def _records(self, name: str, since: int) -> list[Execution]:
         """Return the job's records in the history since this time (ns), and older ones that reach beyond it."""
         history = self._resources.history
+        await history.catch_up()
         recent: list[Execution] = []
         cursor: str | None = None
         while True:

@@ -145,6 +145,7 @@ class FigureKeeper:
         return names
 
     async def _load(self) -> None:
+        await self._history.catch_up()
         after = ""
         while True:
             page = await self._history.figures(after=after, limit=PAGE)

@@ -103,6 +103,8 @@ class HistoryWriter:
                 try:
                     if self._queue:
                         await self._write_batch()
+                    if self._late_reports:
+                        await self._history.catch_up()
                     while self._late_reports:
                         await self._write_late_report(self._late_reports[0])
                         self._late_reports.popleft()
