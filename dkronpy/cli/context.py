@@ -115,11 +115,11 @@ class Context:
     def confirm(self, question: str) -> None:
         """Ask on the terminal. Raises CommandError unless the answer is yes."""
         if not sys.stdin.isatty():
-            raise CommandError("there is no terminal to ask on: add --yes", Exit.USAGE)
+            raise CommandError("nothing was done, because there is no terminal to ask on: add --yes", Exit.USAGE)
         sys.stderr.write(f"{question} [y/N] ")
         sys.stderr.flush()
         if sys.stdin.readline().strip().lower() not in ("y", "yes"):
-            raise CommandError("nothing was done", Exit.USAGE)
+            raise CommandError("nothing was done")
 
     def note(self, text: str) -> None:
         """Print a message that is not part of the result to standard error."""

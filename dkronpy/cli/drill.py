@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 import time
 from typing import TYPE_CHECKING, Final
 
@@ -63,7 +62,7 @@ def run_drill(context: Context, arguments: Namespace) -> Exit:
     for line in _intentions(drill):
         context.note(plain(line))
     if not arguments.yes:
-        _confirm(drill)
+        context.confirm(f"{drill['fault'].capitalize()} {plain(drill['node'])}?")
     ours = True  # also if the answer is lost, or the request is interrupted
     try:
         try:
@@ -103,16 +102,6 @@ def _intentions(drill: Drill) -> list[str]:
     if drill["no_probe"]:
         return [*lines, f"Only your own jobs can show what happens, because no probe can run: {drill['no_probe']}."]
     return [*lines, f"A temporary job, {drill['probe']}, will fire every second and notify nobody."]
-
-
-def _confirm(drill: Drill) -> None:
-    """Raises CommandError unless a person agrees."""
-    if not sys.stdin.isatty():
-        raise CommandError("nothing was done, because there is no terminal to ask on: add --yes", Exit.USAGE)
-    sys.stderr.write(f"{drill['fault'].capitalize()} {plain(drill['node'])}? [y/N] ")
-    sys.stderr.flush()
-    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
-        raise CommandError("nothing was done")
 
 
 def _await_result(context: Context) -> DrillResult:

@@ -40,7 +40,7 @@ class EtcdUpkeep:
         self._quota = situation.settings.etcd_quota
         self._revisions = deque[tuple[float, int]](maxlen=1000)
         """etcd's recent revisions, with their times (monotonic)."""
-        self._compacted = time.monotonic()
+        self._began = self._compacted = time.monotonic()
 
     async def run(self) -> None:
         """Work until cancelled."""
@@ -113,8 +113,9 @@ class EtcdUpkeep:
             while not here.quorum and time.monotonic() < deadline:  # noqa: ASYNC110
                 await asyncio.sleep(HURRY)
 
-    async def _take_snapshot(self, _: rules.EtcdState) -> None:
+    async def _take_snapshot(self, state: rules.EtcdState) -> None:
         here = self._here
-        if abs(time.time_ns() - here.snapshot) >= SNAPSHOTS:
+        starting = time.monotonic() - self._began < state.in_use / 1e6  # a large store takes long to load, too
+        if not starting and abs(time.time_ns() - here.snapshot) >= SNAPSHOTS:
             here.directory.add_snapshot(await write_store(here.directory.path, here.etcd.client.pages()))
             here.snapshot = time.time_ns()

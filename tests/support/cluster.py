@@ -40,6 +40,7 @@ class ClusterNode:
         self._space = "" if network is None else network.space(name)
         self.folder = folder / name
         self.folder.mkdir(parents=True)
+        (self.folder / "log").touch()
         self.port, self.rpc_port, self.gossip_port = free_port(), free_port(), free_port()
         self.etcd_port: int | None = None
         self.data = self.folder / "data"
@@ -103,6 +104,11 @@ class ClusterNode:
     def logged(self) -> str:
         return (self.folder / "log").read_text(errors="replace")
 
+    def stop(self) -> None:
+        """Stop the process with TERM and wait for its end."""
+        self.signal(signal.SIGTERM)
+        assert self.wait(60) == 0
+
     def clean_up(self) -> None:
         """Kill the node, its etcd, its runner and all runs."""
         if self.alive:
@@ -129,6 +135,30 @@ class ClusterNode:
         request = urllib.request.Request(f"http://{self.host}:{self.port}{path}", data, method=method)
         with urllib.request.urlopen(request, timeout=timeout) as answer:
             return json.loads(answer.read() or b"null"), answer.headers
+
+    def dkron(self, *words: str, code: int = 0) -> str:
+        """Run a command against this node, and return all that it prints."""
+        ended = forked.run(["dkronpy", *words, f"--api=http://{self.host}:{self.port}"], {})
+        assert ended.returncode == code, ended.stdout + ended.stderr
+        return ended.stdout + ended.stderr
+
+    def store_members(self) -> dict[str, str]:
+        """Return the state of each member of the servers' own store; nothing if the node doesn't answer."""
+        try:
+            return {member["node"]: member["state"] for member in self.call("GET", "/v1/store", timeout=5)["members"]}
+        except OSError:
+            return {}
+
+    def problems(self) -> str:
+        """Return the issues and warnings of /health; nothing if the node doesn't answer."""
+        try:
+            health = self.call("GET", "/health", timeout=5)
+        except urllib.error.HTTPError as error:
+            with error:
+                health = json.load(error)
+        except OSError:
+            return ""
+        return "\n".join([*health.get("issues", ()), *health.get("warnings", ())])
 
     def executions(self, query: str) -> Iterator[Any]:
         """Yield all matching executions, newest first and without their output, page by page."""
@@ -218,12 +248,32 @@ class Cluster:
                 self.launch(node)
         for server in self.servers:
             until(lambda node=server: self._knows_all(node), 300, f"{server.name} knows all members and a leader")
+        if self.store is None and len(self.servers) > 1:
+            self.wait_for_store()
+
+    def wait_for_store(self, servers: Sequence[ClusterNode] = ()) -> None:
+        """Wait until these servers, by default all, are the members of their own store, and each sees all at work."""
+        servers = servers or self.servers
+
+        def whole(server: ClusterNode) -> bool:
+            members = server.store_members()
+            return members.keys() == {s.name for s in servers} and {*members.values()} <= {"leader", "follower"}
+
+        until(lambda: all(map(whole, servers)), 120, "all servers are members of the store")
+
+    def etcd_leader(self) -> ClusterNode:
+        """Return the server whose etcd leads."""
+        return until(
+            lambda: next((s for s in self.servers if s.store_members().get(s.name) == "leader"), None), 60, "etcd leads"
+        )
 
     def launch(self, node: ClusterNode) -> None:
         """Start one node and let it join the others."""
         node.start([other.gossip_addr for other in self.nodes if other is not node])
 
     def _knows_all(self, node: ClusterNode) -> bool:
+        ended = [other.name for other in self.nodes if not other.alive]
+        assert not ended, f"ended while the cluster starts: {ended}"
         try:
             alive = {m["Name"] for m in node.call("GET", "/v1/members", timeout=5) if m["Status"] == 1}
         except OSError:

@@ -85,6 +85,16 @@ class Network:
         _ip(space, "link set lo up")
         return address
 
+    def move(self, name: str, number: int) -> str:
+        """Give a node another address, which ends with this number, and return it."""
+        address = self._addresses[name] = f"{_SUBNET}.{number}"
+        _ip(self.space(name), "addr flush dev eth0")
+        _ip(self.space(name), f"addr add {address}/24 dev eth0")
+        for space in map(self.space, self._addresses):  # it may have been another node's
+            _ip(space, "neigh flush dev eth0")
+        _run("ip", "neigh", "flush", "dev", "dkron-host")
+        return address
+
     def space(self, name: str) -> str:
         """Return the name of a node's namespace."""
         return f"dkron-{name}"

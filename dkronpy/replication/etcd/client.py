@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
+from itertools import pairwise
 from typing import Final, TypeVar
 
 from aetcd import rpc
@@ -129,16 +130,12 @@ class EtcdClient:
             await alarm(ending)
 
     async def pages(self) -> AsyncGenerator[list[tuple[str, bytes]]]:
-        """Yield all keys and values as they were at one moment."""
-        first, revision = _EVERYTHING, 0
-        while True:
-            page = await self._range(
-                rpc.RangeRequest(key=first, range_end=_EVERYTHING, limit=_PAGE, revision=revision), LONG
-            )
+        """Yield all keys and values as they were at one moment. Each page names its end: with only a limit, etcd would
+        go through all later keys."""
+        listed = await self._range(rpc.RangeRequest(key=_EVERYTHING, range_end=_EVERYTHING, keys_only=True), LONG)
+        for first, end in pairwise([*(pair.key for pair in listed.kvs[::_PAGE]), _EVERYTHING]):
+            page = await self._range(rpc.RangeRequest(key=first, range_end=end, revision=listed.header.revision), LONG)
             yield [(pair.key.decode(), pair.value) for pair in page.kvs]
-            if not page.more:
-                return
-            first, revision = page.kvs[-1].key + b"\0", revision or page.header.revision
 
     async def _range(self, request: rpc.RangeRequest, seconds: float = AGREED) -> rpc.RangeResponse:
         return await self._call(lambda to: rpc.KVStub(to).Range(request, timeout=seconds, metadata=()))

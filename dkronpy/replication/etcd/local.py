@@ -122,6 +122,7 @@ class LocalEtcd:
         listening = await self._listening()
         self.renew_certificate(membership.seats)
         self._certificates.trust(self._keys())
+        (self._directory.etcd / SOCKET).unlink(missing_ok=True)  # an etcd that was killed leaves it
         others = [f"{seat.name or seat.id}={seat.url}" for seat in membership.seats if seat.id != membership.seat]
         at_start = {
             "ETCD_LISTEN_PEER_URLS": f"https://{listening}",

@@ -10,7 +10,9 @@ from typing import Any
 import pytest
 
 from tests.conftest import FULL
+from tests.support import network
 from tests.support.cluster import Cluster, Verdict
+from tests.support.network import Network
 
 REPEATS = range(5 if FULL else 1)
 """How often each fault is tried, each time with another seed."""
@@ -80,6 +82,15 @@ def cluster(request: pytest.FixtureRequest, _kept: _Kept) -> Generator[Cluster]:
     yield _kept.cluster
     if request.node.stash.get(_FAILED, True):
         _kept.end()
+
+
+@pytest.fixture
+def net() -> Generator[Network]:
+    if (why := network.permitted()) is not None:
+        pytest.skip(why)
+    made = Network()
+    yield made
+    made.clean_up()
 
 
 @pytest.fixture

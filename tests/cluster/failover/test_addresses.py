@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import signal
-import subprocess
 import time
-from collections.abc import Callable, Generator
+from collections.abc import Callable
 
 import pytest
 
-from tests.support import network
-from tests.support.cluster import Cluster, ClusterNode
+from tests.support.cluster import Cluster
 from tests.support.machine import measured
 from tests.support.network import Network
 from tests.support.processes import until
@@ -19,22 +17,6 @@ pytestmark = pytest.mark.needs("etcd", "ip")
 
 LATE = 2.0
 """Seconds after its start within which a node has runs, beside the second until the next fire."""
-
-
-@pytest.fixture
-def net() -> Generator[Network]:
-    if (why := network.permitted()) is not None:
-        pytest.skip(why)
-    made = Network()
-    yield made
-    made.clean_up()
-
-
-def move(net: Network, node: ClusterNode, number: int) -> None:
-    """Give a stopped node another address."""
-    node.host = f"{net.address.rpartition('.')[0]}.{number}"
-    for command in ("flush dev eth0", f"add {node.host}/24 dev eth0"):
-        subprocess.run(["ip", "-n", net.space(node.name), "addr", *command.split()], check=True)
 
 
 def test_a_rollout_changes_the_address_of_every_node(net: Network, make_cluster: Callable[..., Cluster]) -> None:
@@ -53,7 +35,7 @@ def test_a_rollout_changes_the_address_of_every_node(net: Network, make_cluster:
             node.signal(signal.SIGTERM)
             assert node.wait(60) == 0
             time.sleep(0.5)
-            move(net, node, number)
+            node.host = net.move(node.name, number)
             before = node.logged().count("dkron ")
             cluster.launch(node)
             until(lambda node=node, before=before: node.logged().count("dkron ") > before, 60, f"{node.name} is up")

@@ -81,6 +81,7 @@ STEPS: list[tuple[str, str, str, Any, tuple[str, str, str]]] = [
     ("drain", "POST", f"/v1/nodes/{NODE}/drain", None, ("drained", "node", NODE)),
     ("undrain", "POST", f"/v1/nodes/{NODE}/undrain", None, ("undrained", "node", NODE)),
     ("keyring", "GET", "/v1/keyring", None, ("read", "keyring", "")),
+    ("removeNode", "DELETE", "/v1/nodes/gone", None, ("deleted", "node", "gone")),
     ("joinCommand", "GET", "/v1/join-command", None, ("read", "keyring", "")),
     ("installKey", "POST", "/v1/keyring/install", KEY, ("created", "keyring", "")),
     ("useKey", "POST", "/v1/keyring/use", KEY, ("used", "keyring", "")),

@@ -215,17 +215,24 @@ def test_boltdb_is_the_embedded_store():
     loaded = load(["--backend", "boltdb", "--backend-machine", "./dkron.db"], {}, search=[])
     assert loaded.settings.backend is Backend.EMBEDDED
     assert loaded.warnings == (
-        "--backend-machine: has no effect, because the embedded store is a file in data-dir dkron.data",
+        "--backend-machine: has no effect, because the embedded store is in data-dir dkron.data",
     )
 
 
-def test_only_servers_with_a_shared_store_wait_for_others():
-    expect = ["--server", "--bootstrap-expect=3"]
-    assert load([*expect, "--backend=etcd", "--backend-machine=a:1"], {}, search=[]).warnings == ()
-    assert load(["--server", "--bootstrap-expect=1"], {}, search=[]).warnings == ()
-    assert load(expect, {}, search=[]).warnings == (
-        "--bootstrap-expect: has no effect, because the embedded store serves only one server: choose another backend",
+def test_servers_run_an_etcd_only_for_the_embedded_store():
+    own = ["--server", "--bootstrap-expect=3", "--etcd-quota=1GB"]
+    assert load(own, {}, search=[]).warnings == ()
+    assert load([*own, "--backend=etcd", "--backend-machine=a:1"], {}, search=[]).warnings == (
+        "--etcd-quota: has no effect, because servers run an etcd only for the embedded store",
     )
+
+
+@pytest.mark.parametrize(
+    ("options", "port"),
+    [([], 7868), (["--rpc-port=6869"], 7869), (["--rpc-port=65000"], 64000), (["--etcd-port=2380"], 2380)],
+)
+def test_the_port_of_etcd_follows_that_of_rpc(options, port):
+    assert load(options, {}, search=[]).settings.etcd_port == port
 
 
 def test_only_servers_read_a_directory_of_jobs():

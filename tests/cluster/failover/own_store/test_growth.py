@@ -1,0 +1,147 @@
+"""A server in use grows into a cluster. Servers that can't join say why, and the first one goes on."""
+
+from __future__ import annotations
+
+import base64
+import os
+import socket
+import time
+from collections.abc import Callable
+
+import pytest
+
+from dkronpy.model.times import rfc3339
+from tests.conftest import FULL
+from tests.support.cluster import Cluster, ClusterNode, Verdict
+from tests.support.machine import measured
+from tests.support.processes import HOST, SECOND, until
+from tests.support.receiver import receiver
+
+pytestmark = pytest.mark.needs("etcd")
+
+RUNS = 5000 if FULL else 300
+OUTPUT = "x" * 100_000
+"""More than a history in the store keeps."""
+
+
+@pytest.fixture
+def first(make_cluster: Callable[..., Cluster]) -> Cluster:
+    """Return three servers without `bootstrap-expect`, of which the first runs ten jobs."""
+    cluster = make_cluster(store=None)
+    for server in cluster.servers:
+        server.options.clear()
+    cluster.servers[0].start([])
+    cluster.wait_for_leader()
+    cluster.add_jobs()
+    return cluster
+
+
+def fill(server: ClusterNode, hook: str) -> None:
+    server.call("PUT", "/v1/channels/ops", {"webhook": hook})
+    server.call("PUT", "/v1/secrets/db", {"value": "swordfish"})
+    server.call("PUT", "/v1/roles/team", {"level": "viewer"})
+    command = {"command": "sh -c 'test $PASSWORD = swordfish'"}
+    job = {"schedule": "@manually", "tags": {"server": "true"}, "executor": "shell", "executor_config": command}
+    server.call("POST", "/v1/jobs", {"name": "old", "env": {"PASSWORD": {"secret": "db"}}, "retention": {"count": 10_000}, **job})
+    server.call("POST", "/v1/jobs/old/run", {"at": "2099-01-01T00:00:00Z"})
+    groups = [time.time_ns() - (RUNS - number) * SECOND for number in range(RUNS)]
+    runs = [{"group": group, "finished_at": rfc3339(group), "success": True, "output": "done"} for group in groups]
+    runs[0]["output"] = OUTPUT
+    for start in range(0, RUNS, 1000):
+        server.call("POST", "/v1/jobs/old/executions", runs[start : start + 1000])
+    until(lambda: server.call("GET", "/v1/jobs/old")["success_count"] == RUNS, 60, "the runs are counted")
+
+
+def content(server: ClusterNode) -> dict[str, object]:
+    runs = list(server.executions("job=old"))
+    paths = ["channels", "secrets", "roles", "triggers", "jobs/old", f"jobs/old/executions/{runs[-1]['id']}"]
+    return {"runs": runs} | {path: server.call("GET", f"/v1/{path}") for path in paths}
+
+
+def test_a_server_in_use_grows_and_then_survives_the_loss_of_each_machine(
+    first: Cluster, table: dict[str, list[Verdict]]
+) -> None:
+    s1, s2, s3 = first.servers
+    with receiver() as hook:
+        fill(s1, hook.url)
+        before = content(s1)
+        assert len(before["runs"]) == RUNS
+        assert OUTPUT in str(before)
+        with measured() as machine:
+            since = int(time.time())
+            for server in (s2, s3):
+                server.start([s1.gossip_addr])
+            first.start()
+            verdict = first.judge(since, int(time.time()) + 1)
+        table.setdefault("own store: one server grows to three", []).append(verdict)
+        assert (verdict.missed, verdict.doubled) == ([], [])
+        assert verdict.silence <= machine.allowed(2.0)
+        assert [content(server) for server in first.servers] == [before] * 3
+        s3.call("POST", "/v1/channels/ops/test")
+        assert hook.requests
+
+    s2.call("POST", "/v1/jobs/old")
+    until(lambda: s3.call("GET", "/v1/jobs/old")["success_count"] > RUNS, 60, "a run has got the secret")
+
+    for server in first.servers:
+        time.sleep(1.5 - time.time() % 1)  # between two fires: what a lost machine was running is lost
+        server.clean_up()
+        down = time.time()
+        until(lambda down=down: any(first.lines(down + 1, down + 100)), 60, f"jobs run without {server.name}")
+        first.start()
+    end = int(time.time())
+    verdict = first.judge(since, end)
+    assert (verdict.missed, verdict.doubled) == ([], [])
+    assert first.disagreements(since, end) == []
+    span = f"until={rfc3339(end * SECOND)}"
+    until(lambda: [*s1.executions(span)] == [*s2.executions(span)] == [*s3.executions(span)], 60, "all histories agree")
+
+
+def test_servers_that_cannot_join_end_with_the_reason(first: Cluster) -> None:
+    s1, s2, s3 = first.servers
+    since = int(time.time()) + 1
+
+    def reason(server: ClusterNode, *options: str) -> str:
+        server.options = [*options]
+        server.start([s1.gossip_addr])
+        assert server.wait(90) == 1
+        assert "Traceback" not in server.logged()
+        return server.logged().splitlines()[-1]
+
+    assert "apt install etcd-server" in reason(s2, "--etcd=no-such-etcd")
+    assert "its keyspace is other, but that of s1 is dkron" in reason(s2, "--keyspace=other")
+    assert "its history is store, but that of s1 is sqlite" in reason(s2, "--history=store")
+    assert "check the address and --encrypt" in reason(s2, f"--encrypt={base64.b64encode(os.urandom(16)).decode()}")
+    with socket.create_server((HOST, s2.etcd_port)):
+        assert "choose another port with --etcd-port" in reason(s2)
+    with socket.create_server((HOST, s1.etcd_port)):
+        assert "s1 can't share its store: etcd can't listen" in reason(s2)
+
+    s3.start([])
+    until(s3.leads, 60, "s3 leads a cluster of its own")
+    s3.call("PUT", "/v1/roles/mine", {"level": "viewer"})
+    s3.stop()
+    assert "s1 is also a server, but has jobs or settings of its own" in reason(s3)
+
+    assert s1.store_members() == {}
+    verdict = first.judge(since, int(time.time()))
+    assert (verdict.missed, verdict.doubled) == ([], [])
+
+
+def test_an_unused_server_joins_later_and_either_of_two_can_stop(first: Cluster) -> None:
+    s1, s2, _ = first.servers
+    del first.servers[2]
+    s2.start([])
+    until(s2.leads, 60, "s2 leads a cluster of its own")
+    s2.stop()
+    since = int(time.time()) + 1
+    first.start()
+    assert "add a third one" in s1.problems()
+    for stopping, staying in ((s1, s2), (s2, s1)):
+        stopping.stop()
+        first.wait_for_store([staying])
+        down = time.time()
+        until(lambda down=down: any(first.lines(down + 1, down + 100)), 60, f"jobs run without {stopping.name}")
+        first.start()
+    verdict = first.judge(since, int(time.time()))
+    assert (verdict.missed, verdict.doubled) == ([], [])

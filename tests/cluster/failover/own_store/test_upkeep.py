@@ -1,0 +1,121 @@
+"""The servers look after their etcd: its space, its version, its keys and its addresses."""
+
+from __future__ import annotations
+
+import base64
+import os
+import re
+import shutil
+import time
+from collections.abc import Callable
+from pathlib import Path
+from urllib.error import HTTPError
+
+import pytest
+
+from tests.cluster.failover.test_rotation import done
+from tests.support.cluster import Cluster, ClusterNode
+from tests.support.network import Network
+from tests.support.processes import until
+
+pytestmark = pytest.mark.needs("etcd")
+
+
+def test_a_full_store_gets_room_again(make_cluster: Callable[..., Cluster]) -> None:
+    cluster = make_cluster(store=None, options=["--etcd-quota=16MB"])
+    cluster.start()
+    last, server = cluster.etcd_leader(), cluster.servers[0]
+
+    def write() -> bool:
+        try:
+            server.call("PUT", "/v1/settings", {"env": {f"V{n}": os.urandom(2000).hex() for n in range(15)}})
+        except HTTPError as error:
+            error.close()
+            if error.code not in (503, 507):
+                raise
+            return False
+        return True
+
+    while write():
+        pass
+    until(lambda: all("defragmented etcd" in each.logged() for each in cluster.servers), 100, "all are defragmented")
+    until(write, 60, "the store takes writes again")
+    times = {each: re.search(r"(\S+) INFO +defragmented", each.logged())[1] for each in cluster.servers}
+    assert max(times, key=times.get) is last or cluster.etcd_leader() is not last
+
+
+def install(program: Path, version: str) -> None:
+    """Install an etcd that claims this version."""
+    script = f'[ "$1" != --version ] || exec echo "etcd Version: {version}"\nexec {shutil.which("etcd")}\n'
+    (new := program.with_suffix(".new")).write_text(f"#!/bin/sh\n{script}")
+    new.chmod(0o755)
+    new.rename(program)
+
+
+def restarted(cluster: Cluster, before: list[int]) -> None:
+    until(lambda: {server.etcd_pid for server in cluster.servers}.isdisjoint(before), 100, "each etcd has restarted")
+    cluster.wait_for_store()
+
+
+def test_new_versions_and_keys_take_effect_while_jobs_run(make_cluster: Callable[..., Cluster], tmp_path: Path) -> None:
+    old, new = (base64.b64encode(os.urandom(16)).decode() for _ in range(2))
+    program = tmp_path / "etcd"
+    program.symlink_to(shutil.which("etcd"))
+    cluster = make_cluster(store=None, options=[f"--encrypt={old}", f"--etcd={program}"])
+    cluster.start()
+    cluster.add_jobs()
+    since = int(time.time()) + 1
+    version = cluster.any().call("GET", "/v1/store")["members"][0]["version"]
+    first, second, _ = version.split(".")
+
+    pids = [server.etcd_pid for server in cluster.servers]
+    install(program, f"{first}.{int(second) + 2}.0")
+    until(lambda: all("one minor version at a time" in s.problems() for s in cluster.servers), 60, "all warn")
+    assert [server.etcd_pid for server in cluster.servers] == pids
+    install(program, f"{version}1")
+    restarted(cluster, pids)
+
+    pids = [server.etcd_pid for server in cluster.servers]
+    for operation, key in (("install", new), ("use", new), ("remove", old)):
+        until(lambda o=operation, key=key: done(cluster.any(), o, key), 60, f"all nodes {operation} the key")
+    restarted(cluster, pids)
+    s3 = cluster.servers[2]
+    s3.stop()
+    s3.clean_up()
+    shutil.rmtree(s3.data)
+    s3.options = [option.replace(old, new) for option in s3.options]
+    cluster.start()
+
+    verdict = cluster.judge(since, int(time.time()))
+    assert (verdict.missed, verdict.doubled) == ([], [])
+
+
+def urls(server: ClusterNode) -> dict[str, str]:
+    return {member["node"]: member["url"] for member in server.call("GET", "/v1/store")["members"]}
+
+
+@pytest.mark.needs("ip")
+def test_servers_come_back_at_other_addresses(net: Network, make_cluster: Callable[..., Cluster]) -> None:
+    cluster = make_cluster(store=None, network=net)
+    s1, s2, s3 = cluster.servers
+    for server in cluster.servers:
+        server.etcd_port = None
+        server.rpc_port, server.gossip_port = 6868, 8946
+    cluster.start()
+    s1.call("PUT", "/v1/roles/kept", {"level": "viewer"})
+
+    for moves in ({s1: 100}, {s1: 12, s2: 13, s3: 100}):  # then each gets the address of another
+        for server in moves:
+            server.clean_up()
+        for server, number in moves.items():
+            server.host = net.move(server.name, number)
+        cluster.start()
+        expected = {server.name: f"https://{server.host}:7868" for server in cluster.servers}
+        until(lambda expected=expected: urls(s2) == expected, 60, "etcd knows the new addresses")
+        assert s3.call("GET", "/v1/roles/kept")
+
+    def direct(server: ClusterNode) -> bool:
+        return b"HTTPS_PROXY=http" not in Path(f"/proc/{server.etcd_pid}/environ").read_bytes()
+
+    until(lambda: all(map(direct, cluster.servers)), 100, "no etcd needs its agent to reach the others")
+    cluster.wait_for_store()
