@@ -56,6 +56,7 @@ def prepared(
         made = Cluster(folder, servers=servers, agents=agents, options=options, store=None, fork=False)
         for server in made.servers:
             server.options += [option for member in outside for option in member.options]
+            server.etcd_port = None if outside else server.etcd_port
         try:
             yield made, outside
         finally:

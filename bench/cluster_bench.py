@@ -59,7 +59,11 @@ def lag_of(server: ClusterNode, jobs: int, last: int) -> float:
     long."""
     while time.time() < last + PATIENCE:
         time.sleep(max(0.2, (time.time() - last) / 5))  # asking costs what is measured
-        over = recorded(server, last, last + 1)
+        try:
+            over = recorded(server, last, last + 1)
+        except OSError as error:  # it may be overloaded
+            print(f"  {server.name}: {error}")
+            continue
         if len(over) == jobs and all(State(execution["state"]).final for execution in over):
             return time.time() - last
     return math.inf
@@ -136,7 +140,7 @@ def main() -> None:
     print(limits, flush=True)
     failed = False
     for store in given.stores:
-        print(f"{given.servers} servers on {STORES[store]}, {given.agents} agents:", flush=True)
+        print(f"servers: {given.servers}, on {STORES[store]}; agents: {given.agents}", flush=True)
         with prepared(store, servers=given.servers, agents=given.agents, members=given.servers) as (running, outside):
             running.start()
             wait_until_healthy(running, outside)
