@@ -48,7 +48,7 @@ def fill(server: ClusterNode, hook: str) -> None:
     runs = [{"group": group, "finished_at": rfc3339(group), "success": True, "output": "done"} for group in groups]
     runs[0]["output"] = OUTPUT
     for start in range(0, RUNS, 1000):
-        server.call("POST", "/v1/jobs/old/executions", runs[start : start + 1000])
+        server.call("POST", "/v1/jobs/old/executions?count", runs[start : start + 1000])
     until(lambda: server.call("GET", "/v1/jobs/old")["success_count"] == RUNS, 60, "the runs are counted")
 
 
@@ -68,7 +68,8 @@ def test_a_server_in_use_grows_and_then_survives_the_loss_of_each_machine(
         assert len(before["runs"]) == RUNS
         assert OUTPUT in str(before)
         with measured() as machine:
-            since = int(time.time())
+            since = int(time.time()) + 1
+            until(lambda: any(first.lines(since, since + 1)), 60, "jobs run")
             for server in (s2, s3):
                 server.start([s1.gossip_addr])
             first.start()

@@ -28,7 +28,7 @@ def test_a_full_store_gets_room_again(make_cluster: Callable[..., Cluster]) -> N
 
     def write() -> bool:
         try:
-            server.call("PUT", "/v1/settings", {"env": {f"V{n}": os.urandom(2000).hex() for n in range(15)}})
+            server.call("PUT", "/v1/settings", {"env": {"FILLER": os.urandom(7000).hex()}})
         except HTTPError as error:
             error.close()
             if error.code not in (503, 507):
