@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
@@ -11,7 +12,7 @@ import grpc
 from aetcd import rpc
 
 from dkronpy.store.connections import Failover, Failure, connect_timeout, split_machines
-from dkronpy.store.contract import StoreError, Unavailable
+from dkronpy.store.contract import OutcomeUnknown, StoreError, Unavailable
 from dkronpy.tasks import uncancelled
 from dkronpy.tls.grpc import channel_credentials
 from dkronpy.tls.outgoing import TlsFiles, UnusableFile
@@ -29,6 +30,10 @@ SOCKET: Final = "unix:/"
 """How the address of a Unix socket begins."""
 _LATE: Final = 5.0
 """Seconds by which grpc may miss the time limit of a call. It is usually a few milliseconds late."""
+_OVERDUE: Final = 0.25
+"""Seconds after which a commit may have been lost with etcd's leader."""
+_ASKING: Final = 0.1
+"""Seconds between two questions whether it was."""
 
 _OPTIONS: Final = (
     ("grpc.enable_http_proxy", 0),
@@ -114,6 +119,11 @@ class Connection:
         self._channel = channel
         self._seconds = seconds
         self._retiring: asyncio.Task[None] | None = None
+        self.term = 0
+        """The newest term of etcd's Raft that the member has reported; 0 if none."""
+        self._overdue: dict[asyncio.Timeout, int] = {}
+        """What ends each overdue commit, and the term in which it was sent."""
+        self._asking: asyncio.Task[None] | None = None
 
     @property
     def usable(self) -> bool:
@@ -132,13 +142,7 @@ class Connection:
 
     async def version(self) -> tuple[int, ...] | None:
         """Return the member's version, or None if it doesn't say."""
-        try:
-            with calling():
-                status = await rpc.MaintenanceStub(self._channel).Status(
-                    rpc.StatusRequest(), timeout=self._seconds, metadata=self.metadata
-                )
-        except rpc.AioRpcError as error:
-            log.debug("etcd at %s does not report its version: %s", self.machine, message(error))
+        if (status := await self._status()) is None:
             return None
         numbers = status.version.partition("-")[0].split(".")
         return tuple(map(int, numbers)) if all(map(str.isdecimal, numbers)) else None
@@ -153,6 +157,50 @@ class Connection:
             # etcd checks the number before it checks whether the user may read this key.
             return error.code() is rpc.StatusCode.PERMISSION_DENIED
         return True
+
+    async def commit(self, request: rpc.TxnRequest) -> rpc.TxnResponse:
+        """Send a transaction. Raises grpc's errors. Raises OutcomeUnknown as soon as etcd has another leader: a member
+        never answers what it has passed on to a leader that died."""
+        try:
+            async with asyncio.timeout(None) as end:
+                timer = asyncio.get_running_loop().call_later(_OVERDUE, self._suspect, end, self.term)
+                try:
+                    with calling(OutcomeUnknown):
+                        answer = await self.kv.Txn(request, timeout=self._seconds, metadata=self.metadata)
+                finally:
+                    timer.cancel()
+                    self._overdue.pop(end, None)
+        except TimeoutError:
+            raise OutcomeUnknown("etcd did not answer a commit: it has elected another leader") from None
+        self.term = max(self.term, answer.header.raft_term)
+        return answer
+
+    def _suspect(self, end: asyncio.Timeout, term: int) -> None:
+        self._overdue[end] = term
+        if self._asking is None or self._asking.done():
+            self._asking = asyncio.create_task(self._end_lost_commits())
+
+    async def _end_lost_commits(self) -> None:
+        """End the overdue commits that were sent before etcd's newest election, until none is overdue."""
+        while self._overdue:
+            with suppress(Unavailable):  # the connection was closed, which ends the commits too
+                if (status := await self._status()) is not None and status.leader:
+                    self.term = max(self.term, status.raftTerm)
+            for end in [end for end, term in self._overdue.items() if 0 < term < self.term]:
+                del self._overdue[end]
+                end.reschedule(0)
+            await asyncio.sleep(_ASKING)
+
+    async def _status(self) -> rpc.StatusResponse | None:
+        """Return the member's status, or None if it doesn't say. Raises Unavailable if the connection is closed."""
+        try:
+            with calling():
+                return await rpc.MaintenanceStub(self._channel).Status(
+                    rpc.StatusRequest(), timeout=self._seconds, metadata=self.metadata
+                )
+        except rpc.AioRpcError as error:
+            log.debug("etcd at %s does not report its status: %s", self.machine, message(error))
+            return None
 
     def open_watch(self) -> rpc.WatchCall:
         """Open a stream for one watch."""
@@ -181,6 +229,8 @@ class Connection:
 
     async def _close(self, patience: float | None = None) -> None:
         """Close the connection once its calls have ended, at the latest after `patience` seconds."""
+        if self._asking is not None:
+            self._asking.cancel()
         await self._channel.close(patience)
         self.closed = True
 
@@ -216,7 +266,8 @@ class Machines(Failover[str, Connection]):
                 if self._access.user:
                     await connection.log_in(self._access.user, self._access.password, self._connect_timeout)
                 any_key = rpc.RangeRequest(key=b"\0", keys_only=True)
-                await connection.kv.Range(any_key, timeout=self._connect_timeout, metadata=connection.metadata)
+                answer = await connection.kv.Range(any_key, timeout=self._connect_timeout, metadata=connection.metadata)
+                connection.term = answer.header.raft_term
         except rpc.AioRpcError as error:
             if error.code() is not rpc.StatusCode.PERMISSION_DENIED:  # the user may have access to other keys
                 await connection.close()

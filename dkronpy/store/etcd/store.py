@@ -187,10 +187,7 @@ class EtcdStore(Store):
             connection = await machines.connection()
             seen = self._seen
             try:
-                with calling(OutcomeUnknown):
-                    answer = await connection.kv.Txn(
-                        request, timeout=self._access.timeout, metadata=connection.metadata
-                    )
+                answer = await connection.commit(request)
             except rpc.AioRpcError as error:
                 why = message(error)
                 if TOO_MANY in why and len(guards) + len(operations) > MAX_PARTS:

@@ -157,6 +157,19 @@ class TestCluster:
                 await follower.check(other)
             await follower.stop()
 
+    async def test_a_commit_that_is_lost_with_the_leader_ends_at_the_election(self, cluster: Sequence[Etcd]) -> None:
+        def leads(member: Etcd) -> bool:
+            status = member.call("maintenance/status")
+            return status["leader"] == status["header"]["member_id"]
+
+        leader = next(filter(leads, cluster))
+        async with connected(next(member for member in cluster if member is not leader).address) as store:
+            await soon(store)
+            leader.pause()
+            with pytest.raises(OutcomeUnknown, match="has elected another leader"):
+                await store.commit([], [Put("a", b"")])
+            await soon(store)
+
     async def test_survives_a_hanging_member(self, cluster: Sequence[Etcd]) -> None:
         async with hasty(cluster) as store:
             follower, writers = await Follower.of(store), Writers(store)
