@@ -1,4 +1,4 @@
-"""What the shared stores have in common: addresses, retries, failover, and commits that finish."""
+"""What the shared stores have in common: addresses, retries, failover, turns, and commits that finish."""
 
 from __future__ import annotations
 
@@ -203,6 +203,56 @@ class Failover(ABC, Generic[M, C]):
             return Unavailable(f"{self._store} can't be reached: {'; '.join(reasons)}")
         finally:
             self._connecting = None
+
+
+# ---- Taking turns at a slow store whose transactions fail if another server's comes first.
+#
+# The server that wrote last learns first what the next transaction must follow. On a slow store the leader always has
+# something to write, so no other server would ever succeed. Therefore slow transactions are followed by a pause in
+# which the others send theirs.
+
+SLOW: Final = 0.4
+"""Seconds from which a transaction is slow."""
+ROUNDS: Final = 6
+"""While the store answers, a commit may wait for others until it has taken this many time limits."""
+_PAUSE: Final = 0.3
+"""Seconds of the leader's pause."""
+LEADS: Final = 15.0
+"""Seconds after a renewal for which a server counts as the leader."""
+
+
+class Turns:
+    """One server's pauses. Those of the leader are shorter, so it gets every other turn at least."""
+
+    def __init__(self) -> None:
+        self._clock = asyncio.get_running_loop().time
+        self._renewed = float("-inf")
+        self._renewal: asyncio.Future[int] | None = None
+        self._renews = asyncio.Event()
+        self._previous = 0.0
+        """The seconds of the previous transaction."""
+
+    @property
+    def leads(self) -> bool:
+        return self._clock() - self._renewed < LEADS
+
+    def renewing(self, outcome: asyncio.Future[int]) -> None:
+        """Note that this server renews the lease."""
+        self._renewed, self._renewal = self._clock(), outcome
+        self._renews.set()
+
+    async def after_own(self, seconds: float) -> None:
+        """Call after a transaction that has succeeded in `seconds`. The leader doesn't pause after a single slow one,
+        or if a renewal waits. Another server's pause ends when it begins to lead."""
+        previous, self._previous = self._previous, seconds
+        if seconds < SLOW or (self._renewal is not None and not self._renewal.done()):
+            return
+        if not self.leads:
+            self._renews.clear()
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._renews.wait(), 2 * _PAUSE)
+        elif previous >= SLOW:
+            await asyncio.sleep(_PAUSE)
 
 
 # ---- Commits that finish even if the tasks waiting for them are cancelled.

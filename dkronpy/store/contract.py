@@ -94,6 +94,10 @@ class Put(msgspec.Struct, frozen=True, gc=False):
     value: bytes
 
 
+class Renewal(Put, frozen=True, gc=False):
+    """The put that renews the leader's lease. Where commits wait for each other, one that has it goes first."""
+
+
 class Delete(msgspec.Struct, frozen=True, gc=False):
     """Deleting an absent key is not an error and changes nothing."""
 
@@ -101,6 +105,11 @@ class Delete(msgspec.Struct, frozen=True, gc=False):
 
 
 Operation = Put | Delete
+
+
+def renews(operations: Sequence[Operation]) -> bool:
+    """Return whether a commit renews the lease, which is all that such a commit does."""
+    return len(operations) == 1 and isinstance(operations[0], Renewal)
 
 
 def check_size(guards: Sequence[Guard], operations: Sequence[Operation], max_parts: int = MAX_PARTS) -> None:
@@ -191,6 +200,7 @@ class StoreAccess:
     accept the store's own user and password.
 
     `timeout` is about how many seconds one try of a call may take, and `patience` how many a watch tries to resume.
+    The default lets a commit of 2 s succeed.
     """
 
     machines: Sequence[str]
@@ -202,7 +212,7 @@ class StoreAccess:
     ca_file: Path | None = None
     cert_file: Path | None = None
     key_file: Path | None = None
-    timeout: float = 2.0
+    timeout: float = 2.5
     patience: float = 10.0
 
     @property

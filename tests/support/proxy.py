@@ -1,14 +1,19 @@
-"""A TCP proxy on loopback that can cut connections, hold back answers and reject new connections."""
+"""A TCP proxy on loopback that can cut connections, delay requests, hold back answers and reject new connections."""
 
 from __future__ import annotations
 
 import asyncio
+import re
 import ssl
-from collections.abc import Coroutine
+import time
+from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress
 from typing import Any
 
 from tests.support.processes import HOST
+
+_Requests = asyncio.Queue[tuple[float, bytes]]
+"""What a client has sent, and when (monotonic) to pass it on. No bytes: the connection has ended."""
 
 
 class Proxy:
@@ -26,6 +31,10 @@ class Proxy:
         self.refusing = False
         """Whether to close new connections at once."""
         self.address = ""
+        self._delay: tuple[float, re.Pattern[bytes]] | None = None
+        self._closed = asyncio.Event()
+        self.delayed = 0
+        """How many requests were delayed."""
 
     async def __aenter__(self) -> Proxy:
         self._server = await asyncio.start_server(self._connected, HOST, 0, ssl=self._tls)
@@ -35,6 +44,7 @@ class Proxy:
     async def __aexit__(self, *_: object) -> None:
         self._server.close()
         self.cut()
+        self._closed.set()
         while self._tasks:
             await asyncio.gather(*self._tasks, return_exceptions=True)
 
@@ -43,6 +53,11 @@ class Proxy:
         for writer in self._writers:
             writer.transport.abort()
         self._answering.set()
+
+    def delay(self, seconds: float, requests: re.Pattern[bytes]) -> None:
+        """Pass on the requests that contain this pattern `seconds` after they arrive. What follows them on the same
+        connection stays behind them."""
+        self._delay = seconds, requests
 
     def hold_answers(self) -> None:
         """Forward requests, but hold back the answers until `cut` or `release_answers`."""
@@ -67,20 +82,44 @@ class Proxy:
         self._writers.add(server_writer)
         if writer.is_closing():  # `cut` was called meanwhile
             server_writer.transport.abort()
-        for source, sink, answers in ((reader, server_writer, False), (server_reader, writer, True)):
-            self._start(self._pump(source, sink, answers))
+        requests: _Requests = asyncio.Queue()
+        self._start(self._receive(reader, requests))
+        self._start(self._pump(lambda: self._next_request(requests), server_writer))
+        self._start(self._pump(lambda: self._next_answer(server_reader), writer))
 
     def _start(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _pump(self, source: asyncio.StreamReader, sink: asyncio.StreamWriter, answers: bool) -> None:
+    async def _receive(self, client: asyncio.StreamReader, requests: _Requests) -> None:
         try:
             with suppress(ConnectionError):
-                while data := await source.read(1 << 16):
-                    if answers:
-                        await self._answering.wait()
+                while data := await client.read(1 << 16):
+                    due = 0.0
+                    if self._delay is not None and self._delay[1].search(data):
+                        due = time.monotonic() + self._delay[0]
+                        self.delayed += 1
+                    requests.put_nowait((due, data))
+        finally:
+            requests.put_nowait((0.0, b""))
+
+    async def _next_request(self, requests: _Requests) -> bytes:
+        due, data = await requests.get()
+        if (wait := due - time.monotonic()) > 0:
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._closed.wait(), wait)
+        return data
+
+    async def _next_answer(self, server: asyncio.StreamReader) -> bytes:
+        if data := await server.read(1 << 16):
+            await self._answering.wait()
+        return data
+
+    async def _pump(self, read: Callable[[], Awaitable[bytes]], sink: asyncio.StreamWriter) -> None:
+        try:
+            with suppress(ConnectionError):
+                while data := await read():
                     sink.write(data)
                     await sink.drain()
         finally:

@@ -118,9 +118,13 @@ class Machines:
         """Close every connection at once."""
         await self._session.close()
 
-    async def write(self, path: str, body: bytes, *, accepted: Set[int] = frozenset({200})) -> Answer:
-        """Send a PUT, once. Raises CallFailed, or Unavailable if no machine could be reached."""
-        return await self._call("PUT", path, body, accepted, repeat=False)
+    async def write(
+        self, path: str, body: bytes, *, accepted: Set[int] = frozenset({200}), first: bool = False
+    ) -> Answer:
+        """Send a PUT, once; with `first`, however many calls are under way. Raises CallFailed, or Unavailable if no
+        machine could be reached."""
+        call = self._call_any if first else self._call
+        return await call("PUT", path, body, accepted, repeat=False)
 
     async def read(self, path: str, body: bytes, *, accepted: Set[int] = frozenset({200})) -> Answer:
         """Send a PUT that changes nothing. Raises CallFailed, or Unavailable if no machine answers."""
@@ -161,26 +165,32 @@ class Machines:
                 f"Consul at {self._address} is overloaded: calls wait for more than {self._seconds:g} s"
             ) from None
         try:
-            reasons: list[str] = []
-            pause, end = _PAUSE, time.monotonic() + self._seconds
-            while len(reasons) < len(self._addresses):
-                address = self._address
-                try:
-                    if repeat or body is None:
-                        return await self._try(method, path, body, accepted, self._seconds)
-                    return await self._try_once(path, body, accepted)
-                except _Throttled as error:
-                    if time.monotonic() + pause > end:
-                        raise Unavailable(f"Consul at {address} limits requests: {error.why}") from error
-                    await asyncio.sleep(pause)
-                    pause *= 2
-                except CallFailed as error:
-                    if error.failure is not Failure.RETRY and not (repeat and error.failure is Failure.UNKNOWN):
-                        raise
-                    reasons.append(f"{address}: {error.why}")
-            raise Unavailable(f"Consul can't be reached: {'; '.join(reasons)}")
+            return await self._call_any(method, path, body, accepted, repeat=repeat)
         finally:
             self._free.release()
+
+    async def _call_any(
+        self, method: str, path: str, body: bytes | None, accepted: Set[int], *, repeat: bool
+    ) -> Answer:
+        """Call one machine after the other until one answers."""
+        reasons: list[str] = []
+        pause, end = _PAUSE, time.monotonic() + self._seconds
+        while len(reasons) < len(self._addresses):
+            address = self._address
+            try:
+                if repeat or body is None:
+                    return await self._try(method, path, body, accepted, self._seconds)
+                return await self._try_once(path, body, accepted)
+            except _Throttled as error:
+                if time.monotonic() + pause > end:
+                    raise Unavailable(f"Consul at {address} limits requests: {error.why}") from error
+                await asyncio.sleep(pause)
+                pause *= 2
+            except CallFailed as error:
+                if error.failure is not Failure.RETRY and not (repeat and error.failure is Failure.UNKNOWN):
+                    raise
+                reasons.append(f"{address}: {error.why}")
+        raise Unavailable(f"Consul can't be reached: {'; '.join(reasons)}")
 
     async def _try_once(self, path: str, body: bytes, accepted: Set[int]) -> Answer:
         """Send a PUT over a connection that has answered before: a machine, or a proxy in front of it, may accept a

@@ -25,7 +25,7 @@ from dkronpy.store.consul.transactions import (
     read_tree,
     write,
 )
-from dkronpy.store.contract import Conflict, Entry, Page, Put, Store, TooLarge, Unavailable, check_size
+from dkronpy.store.contract import Conflict, Entry, Page, Put, Store, TooLarge, Unavailable, check_size, renews
 from dkronpy.store.watches import Watches
 from dkronpy.tls.outgoing import renewed_context
 
@@ -127,7 +127,7 @@ class ConsulStore(Store):
             transaction = _Transaction(self._number, guards, operations, known, frozenset(unsure))
             body, size = await transaction.body(parts.log, segment)
             try:
-                pairs = await write(parts.machines, body)
+                pairs = await write(parts.machines, body, first=renews(operations))
             except TransactionRejected as error:
                 broken = transaction.broken(problem.op_index for problem in error.problems)
                 if broken is not None:

@@ -80,13 +80,13 @@ def encode(ops: Sequence[Op]) -> bytes:
     return _encode([_Step(op) for op in ops])
 
 
-async def write(machines: Machines, body: bytes) -> list[Pair]:
-    """Send a transaction and return the answer to each operation that has one.
+async def write(machines: Machines, body: bytes, *, first: bool = False) -> list[Pair]:
+    """Send a transaction and return the answer to each operation that has one. For `first` see `Machines.write`.
 
     Raises TransactionRejected, StoreFull, Unavailable, OutcomeUnknown.
     """
     try:
-        answer = await machines.write("txn", body, accepted=_ANSWERS)
+        answer = await machines.write("txn", body, accepted=_ANSWERS, first=first)
     except CallFailed as error:
         if error.failure is Failure.UNKNOWN:
             raise OutcomeUnknown(f"Consul did not answer a commit: {error.why}") from error

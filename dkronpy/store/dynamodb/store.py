@@ -110,7 +110,7 @@ class DynamoDbStore(Store):
     table if it is missing. Without `user` (an access key) and `password` (its secret), it finds credentials as AWS's
     own tools do.
 
-    A read takes at most about `timeout` seconds, a commit up to twice as long if it waits for others. A watch that
+    A read takes at most about `timeout` seconds, a commit longer if it waits for others. A watch that
     can't resume for `patience` seconds ends with Unavailable.
     """
 

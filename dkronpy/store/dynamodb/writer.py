@@ -9,8 +9,8 @@ from collections import deque
 from copy import copy
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.store.connections import Failure
-from dkronpy.store.contract import OutcomeUnknown, StoreError, Unavailable
+from dkronpy.store.connections import ROUNDS, SLOW, Failure, Turns
+from dkronpy.store.contract import OutcomeUnknown, StoreError, Unavailable, renews
 from dkronpy.store.dynamodb.batch import Batch
 from dkronpy.store.dynamodb.client import Failed
 from dkronpy.tasks import uncancelled
@@ -25,19 +25,22 @@ log = logging.getLogger(__name__)
 
 _RETRY_FIRST, _RETRY_MAX = 0.02, 0.4
 """Seconds between tries of a transaction, roughly."""
+_POLL: Final = 0.05
+"""Seconds between two checks whether another server's transaction has taken the place of a slow one."""
 _LOOKED_AT: Final = 256
 """The most waiting commits considered for one transaction."""
 
 
 class TransactionQueue:
-    """The only writer to the table in this process. It tries a transaction for at most `seconds` and calls `wrote`
-    after each success."""
+    """The only writer to the table in this process. It tries a transaction for at most `seconds`, and anew if
+    another server's came first. It calls `wrote` after each success."""
 
     def __init__(self, table: Table, *, seconds: float, wrote: Callable[[Attempt], None]) -> None:
         self._table = table
         self._seconds = seconds
         self._wrote = wrote
         self._waiting: deque[WaitingCommit] = deque()
+        self._turns = Turns()
         self._working: asyncio.Task[None] | None = None
         self._newest: int | None = None
         """The table's newest revision, as far as this process knows; None after a failure."""
@@ -47,7 +50,11 @@ class TransactionQueue:
 
     def submit(self, commit: WaitingCommit) -> asyncio.Future[int]:
         """Accept a commit. The future returns its revision or raises its StoreError."""
-        self._waiting.append(commit)
+        if renews(commit.operations):
+            self._turns.renewing(commit.future)
+            self._waiting.appendleft(commit)
+        else:
+            self._waiting.append(commit)
         if self._working is None or self._working.done():  # a task that is cancelled before it begins runs no code
             self._working = asyncio.create_task(self._work())
         return commit.future
@@ -94,17 +101,24 @@ class TransactionQueue:
         as long."""
         attempt: Attempt | None = None
         self._why = f"no answer within {self._seconds:g} s"
+        clock = asyncio.get_running_loop().time
+        latest = clock() + ROUNDS * self._seconds
         try:
-            async with asyncio.timeout(self._seconds):
+            async with asyncio.timeout(self._seconds) as limit:
                 while batch.commits:
                     if self._newest is None:
                         self._newest = await self._table.newest()
-                    attempt = batch.attempt(self._newest)
+                    attempt, sent = batch.attempt(self._newest), clock()
                     reasons = await self._send(attempt)
                     if reasons is None:
+                        limit.reschedule(None)
                         self._succeed(batch, attempt)
+                        await self._turns.after_own(clock() - sent)
                         return
-                    await self._drop_failed(batch, attempt, reasons)
+                    if await self._drop_failed(batch, attempt, reasons):
+                        limit.reschedule(min(clock() + self._seconds, latest))
+                    if self._waiting and renews(self._waiting[0].operations) and batch.add(self._waiting[0]):
+                        self._waiting.popleft()
         except (TimeoutError, Unavailable) as error:
             self._newest = None
             why = str(error) or self._why
@@ -123,7 +137,7 @@ class TransactionQueue:
             certain = not attempt.doubtful
             try:
                 attempt.doubtful = bool(attempt.events)
-                await self._table.transact(attempt)
+                done = await self._transact(attempt)
             except Failed as failed:
                 self._why = str(failed)
                 if certain and failed.failure is not Failure.UNKNOWN:
@@ -135,12 +149,38 @@ class TransactionQueue:
                     raise Unavailable(self._why) from failed
             else:
                 attempt.doubtful = False
-                return None
+                return None if done else ()
             await asyncio.sleep(delay * random.uniform(0.5, 1))
             delay = min(delay * 2, _RETRY_MAX)
             if attempt.doubtful and (done := await self._look_up(attempt)) is not None:
                 attempt.doubtful = False
                 return None if done else ()
+
+    async def _transact(self, attempt: Attempt) -> bool:
+        """Send a transaction once. Return False as soon as another server's has taken its place: a slow DynamoDB would
+        say so only when the next place is taken too. Raises Failed, Unavailable."""
+        if not attempt.events:  # it needs no place
+            await self._table.transact(attempt)
+            return True
+        sending = asyncio.create_task(self._table.transact(attempt))
+        losing = asyncio.create_task(self._lose(attempt))
+        try:
+            await asyncio.wait([sending, losing], return_when=asyncio.FIRST_COMPLETED)
+            answered = sending.done()
+            (sending if answered else losing).result()
+            return answered
+        finally:
+            sending.cancel()
+            losing.cancel()
+
+    async def _lose(self, attempt: Attempt) -> None:
+        """Return when a slow transaction's place is taken, and it is time to send the next."""
+        delay, written = SLOW / 2, None
+        while written is not False:
+            await asyncio.sleep(delay)
+            delay, written = _POLL, await self._look_up(attempt)
+        if not self._turns.leads:
+            await asyncio.sleep(_POLL)  # the leader goes first
 
     async def _look_up(self, attempt: Attempt) -> bool | None:
         """Return whether DynamoDB carried out a transaction; None if it still may do so, or does not answer."""
@@ -151,11 +191,12 @@ class TransactionQueue:
             self._why = str(error)
             return None
 
-    async def _drop_failed(self, batch: Batch, attempt: Attempt, reasons: Sequence[Item]) -> None:
-        """Fail the commits that can't be written, and prepare the next try for the others. Raises Unavailable."""
+    async def _drop_failed(self, batch: Batch, attempt: Attempt, reasons: Sequence[Item]) -> bool:
+        """Fail the commits that can't be written, and prepare the next try for the others. Return whether the try has
+        shown something new, unlike one that was throttled. Raises Unavailable."""
         if not reasons:
             self._newest = None
-            return
+            return True
         head, revisions, contended = attempt.found(reasons)
         for commit, conflict in batch.drop(revisions):
             _fail([commit], conflict)
@@ -165,8 +206,10 @@ class TransactionQueue:
             self._newest = None
             self._why = "other transactions got in its way, or the table is throttled"
             await asyncio.sleep(_RETRY_FIRST * random.uniform(0.2, 1))
+            return False
         elif not revisions:
             raise Unavailable(f"a transaction was cancelled: {[reason.get('Message') for reason in reasons]}")
+        return True
 
     def _succeed(self, batch: Batch, attempt: Attempt) -> None:
         """Publish the events, then answer the callers: after its commit, a caller must find the events in the log."""

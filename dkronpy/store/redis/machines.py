@@ -179,8 +179,9 @@ class _TlsConnection(SSLConnection):
 
 
 class Machines(Failover[Machine, Wire]):
-    """Connects to the master among `machines`, with or without TLS. Connecting takes at most the timeout, half of that
-    if there are several machines."""
+    """Connects to the master among `machines`, with or without TLS. A machine must accept a connection within the
+    timeout, or half of that if there are several. Each further step has its own limit, or a slow Redis could never be
+    reached."""
 
     def __init__(self, machines: Sequence[Machine], access: StoreAccess, *, tls: bool) -> None:
         super().__init__("redis", machines)
@@ -203,7 +204,7 @@ class Machines(Failover[Machine, Wire]):
         shared = await self.connection()
         await self._renew_tls()
         try:
-            return await self._reach_in_time(shared.machine)
+            return await self._wire_to(shared.machine)
         except Unavailable as error:
             why = f"it accepts no second connection: {error}"
             self.leave(shared, why)
@@ -217,7 +218,7 @@ class Machines(Failover[Machine, Wire]):
 
     async def _connect(self, machine: Machine) -> Wire:
         await self._renew_tls()
-        current = await self._reach_in_time(machine)
+        current = await self._wire_to(machine)
         for wire in self._wires:
             if wire.usable and wire.machine != current.machine:
                 wire.give_up(f"{current.machine} is used now")
@@ -228,11 +229,10 @@ class Machines(Failover[Machine, Wire]):
         if self._uses_tls:
             self._tls = await asyncio.to_thread(tls_context, "redis", self._access)
 
-    async def _reach_in_time(self, machine: Machine) -> Wire:
+    async def _wire_to(self, machine: Machine) -> Wire:
         """Raises Unavailable."""
         try:
-            async with asyncio.timeout(self._connect_timeout):
-                return await self._reach(machine)
+            return await self._reach(machine)
         except TimeoutError as error:
             raise Unavailable(f"no answer within {self._connect_timeout:g} s") from error
         except (RedisError, OSError, StoreError, CommandRejected) as error:
@@ -282,7 +282,7 @@ class Machines(Failover[Machine, Wire]):
         """Return the address of the master, or None. Raises RedisError, OSError, Unavailable, CommandRejected."""
         wire = await self._open(sentinel, login)
         try:
-            return await wire.call("SENTINEL GET-MASTER-ADDR-BY-NAME", sentinel.master, seconds=self._seconds)
+            return await wire.call("SENTINEL GET-MASTER-ADDR-BY-NAME", sentinel.master, seconds=self._connect_timeout)
         finally:
             await wire.close()
 
@@ -294,7 +294,8 @@ class Machines(Failover[Machine, Wire]):
         if isinstance(connection, SSLConnection):
             connection.ssl_context.context = self._tls
         try:
-            await connection.connect()
+            async with asyncio.timeout(self._connect_timeout):
+                await connection.connect()
         except BaseException:
             await connection.disconnect(nowait=True)
             raise

@@ -56,6 +56,7 @@ class Replica:
         self._image: Image | None = None
         self._updating: asyncio.Task[None] | None = None
         self._next_update: asyncio.Task[None] | None = None
+        self._ahead: asyncio.Task[None] | None = None
         self._news = asyncio.Event()
         """Set when a batch was applied, or when there may be a new one."""
         self._watcher = session.watcher(self._news.set)
@@ -77,7 +78,7 @@ class Replica:
 
     async def close(self) -> None:
         """Stop the updates under way."""
-        updates = [update for update in (self._updating, self._next_update) if update is not None]
+        updates = [update for update in (self._updating, self._next_update, self._ahead) if update is not None]
         for update in updates:
             update.cancel()
         await asyncio.gather(*updates, return_exceptions=True)
@@ -229,6 +230,19 @@ class Replica:
         [data] = await self._session.read([log_path(first)])
         if data is not None:
             self.advance(first, data)
+
+    def read_ahead(self) -> None:
+        """Begin a `step`, for a later `reach`."""
+        if self._ahead is None or self._ahead.done():
+            self._ahead = asyncio.create_task(self.step())
+            self._ahead.add_done_callback(lambda done: done.cancelled() or done.exception())  # `reach` tries again
+
+    async def reach(self, first: int) -> None:
+        """Apply the batch that begins with this revision. It exists, and the image has all before it."""
+        if self._ahead is not None and not self._ahead.done():
+            await asyncio.wait([self._ahead])
+        if (await self.image()).next <= first:
+            await self.step()
 
     async def _load(self) -> None:
         """Read all keys without their values. The log has the changes made in the meantime."""

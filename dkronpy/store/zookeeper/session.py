@@ -65,6 +65,8 @@ class Session:
         self._seconds = seconds
         self._loop = asyncio.get_running_loop()
         self._up = asyncio.Event()
+        self.answered = 0.0
+        """When (on the loop's clock) the newest answer arrived."""
         self._network = _Network(tls, seconds, self._on_connection)
         self._client = KazooClient(
             hosts=",".join(addresses),
@@ -161,7 +163,9 @@ class Session:
 
     async def _ask_once(self, *requests: zk.Request) -> list[Any]:
         await self.connected()
-        return await asyncio.gather(*map(self._send, requests))
+        answers = await asyncio.gather(*map(self._send, requests))
+        self.answered = self._loop.time()
+        return answers
 
     def _send(self, request: zk.Request) -> asyncio.Future[Any]:
         answer = _Answer(self._loop)

@@ -50,9 +50,9 @@ class _OpenSession:
 class ZooKeeperStore(Store):
     """Connects to the ensemble whose members are `machines`: `host:port`, or `https://host:port` for TLS.
 
-    If a member fails, the store uses the next one. A commit takes at most about `timeout` seconds, a read a few times
-    that. A watch that can't resume for `patience` seconds ends with Unavailable. With a user, only that user can access
-    the nodes that the store creates (scheme `digest`).
+    If a member fails, the store uses the next one. A commit takes at most about `timeout` seconds unless it waits for
+    others, a read a few times that. A watch that can't resume for `patience` seconds ends with Unavailable. With a
+    user, only that user can access the nodes that the store creates (scheme `digest`).
     """
 
     def __init__(self, access: StoreAccess) -> None:

@@ -7,18 +7,20 @@ import logging
 import os
 from contextlib import suppress
 from copy import copy
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Final
 
 from kazoo.protocol import serialization as zk
 
-from dkronpy.store.contract import Conflict, OutcomeUnknown, StoreError, Unavailable
+from dkronpy.store.connections import LEADS, ROUNDS, SLOW, Turns
+from dkronpy.store.contract import Conflict, OutcomeUnknown, StoreError, Unavailable, renews
 from dkronpy.store.zookeeper.session import Lost
 from dkronpy.store.zookeeper.tree import TURN, TransactionDraft, Verdict
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from kazoo.exceptions import ZookeeperError
     from kazoo.security import ACL
 
     from dkronpy.store.contract import Guard, Operation
@@ -32,7 +34,7 @@ log = logging.getLogger(__name__)
 #
 # The server that wrote last learns first where the log ends, so it would win every race as long as it has something to
 # write. Therefore a server that loses twice changes a node that all servers watch. The others then wait until they see
-# that it has written.
+# that it has written. A slow ZooKeeper would take too long for that, so there the servers take `Turns`.
 
 _LOST: Final = 2
 """The number of races lost in a row before a server asks for its turn."""
@@ -98,6 +100,10 @@ class Fairness:
 
 _RETRY: Final = 0.05
 """Seconds between tries while ZooKeeper is unavailable."""
+_LEADER: Final = b"leader"
+"""The end of the nonces of the leader's batches."""
+_GIVING_WAY: Final = 4
+"""For how many times the duration of a slow transaction other servers wait for the leader's next."""
 
 
 @dataclass(eq=False, slots=True)
@@ -107,6 +113,8 @@ class _Waiting:
     guards: Sequence[Guard]
     operations: Sequence[Operation]
     answer: asyncio.Future[int]
+    timer: asyncio.TimerHandle = field(init=False)
+    """Fails the commit when it has waited too long."""
     fresh: bool = False
     """Whether the image has everything that any server answered before this commit was accepted."""
     tries: int = 0
@@ -122,7 +130,7 @@ class _Try:
 
 
 class LogWriter:
-    """Accepts commits, and settles each within `seconds`."""
+    """Accepts commits, and settles each within `seconds`, or later while ZooKeeper keeps answering in that time."""
 
     def __init__(self, session: Session, acl: Sequence[ACL], seconds: float) -> None:
         self._session = session
@@ -132,20 +140,33 @@ class LogWriter:
         self._tries: dict[bytes, _Try] = {}
         """By nonce. All of them are for the same place in the log."""
         self._fairness = Fairness(session)
+        self._turns = Turns()
+        self._loop = asyncio.get_running_loop()
+        self._paused_until = 0.0
+        """When (on the loop's clock) this server's newest pause has ended, or will at the latest."""
+        self._led = float("-inf")
+        """When the leader's newest batch was applied."""
+        self._leader_wrote = asyncio.Event()
+        """Also set when this server begins to lead."""
         self._writing: asyncio.Task[None] | None = None
         self.newest = 0
         """The newest revision of this store's own commits."""
 
     async def commit(self, replica: Replica, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         """Implement `Store.commit`."""
-        loop = asyncio.get_running_loop()
-        waiting = _Waiting(guards, operations, loop.create_future())
-        timer = loop.call_later(self._seconds, self._give_up, waiting)
-        self._waiting[waiting] = None
+        waiting = _Waiting(guards, operations, self._loop.create_future())
+        latest = self._loop.time() + ROUNDS * self._seconds
+        waiting.timer = self._loop.call_later(self._seconds, self._overdue, waiting, latest)
+        if renews(operations):
+            self._turns.renewing(waiting.answer)
+            self._leader_wrote.set()
+            self._waiting = {waiting: None} | self._waiting
+        else:
+            self._waiting[waiting] = None
 
         def answered(answer: asyncio.Future[int]) -> None:
             answer.exception()  # in case the caller was cancelled
-            timer.cancel()
+            waiting.timer.cancel()
             del self._waiting[waiting]
 
         waiting.answer.add_done_callback(answered)
@@ -163,6 +184,9 @@ class LogWriter:
     def applied(self, first: int, batch: Batch) -> None:
         """Settle the tries for this place in the log: the one whose batch is there has succeeded, the others have
         failed."""
+        if batch.nonce.endswith(_LEADER):
+            self._led = self._loop.time()
+            self._leader_wrote.set()
         for nonce, each in list(self._tries.items()):
             if each.first == first:
                 del self._tries[nonce]
@@ -200,7 +224,7 @@ class LogWriter:
         if unread := [key for waiting in self._waiting for key in image.unread(waiting.guards)]:
             await replica.learn(unread)
             return
-        draft = TransactionDraft(image, os.urandom(8))
+        draft = TransactionDraft(image, os.urandom(8) + (_LEADER if self._turns.leads else b""))
         taken: list[_Waiting] = []
         doubtful = False
         for waiting in tuple(self._waiting):
@@ -217,36 +241,64 @@ class LogWriter:
                     waiting.answer.set_result(image.position)
                 case Verdict.BROKEN | Verdict.UNCHANGED:
                     doubtful = True
-        if doubtful:
+        if taken:
+            await self._send(replica, draft, taken)
+        elif doubtful:
             accepted = tuple(self._waiting)
             await replica.catch_up()
             for waiting in accepted:
                 waiting.fresh = True
-        elif taken:
-            await self._send(replica, draft, taken)
 
     async def _send(self, replica: Replica, draft: TransactionDraft, taken: Sequence[_Waiting]) -> None:
         batch = draft.batch()
         self._tries[draft.nonce] = _Try(draft.first, taken)
         for waiting in taken:
             waiting.tries += 1
+        accepted, sent = tuple(self._waiting), self._loop.time()
         try:
-            failed = await self._session.commit(draft.requests(batch, self._acl))
+            failed = await self._transact(replica, draft.requests(batch, self._acl))
         except Lost:
             raise
         except StoreError as error:
             self._rejected(draft.nonce, error)
             return
+        seconds = self._loop.time() - sent
         if failed is None:
             replica.advance(draft.first, batch)
             self._fairness.won()
-        elif failed[0] < TransactionDraft.LINKS:
-            await self._fairness.lost()
-            await replica.step()
-        else:
+            for waiting in accepted:  # the image was the newest
+                waiting.fresh = True
+        elif failed[0] >= TransactionDraft.LINKS:
             self._rejected(
                 draft.nonce, replica.spoiled(f"operation {failed[0]} of a commit: {type(failed[1]).__name__}")
             )
+        else:
+            if seconds < SLOW:
+                await self._fairness.lost()
+            await replica.reach(draft.first)
+        if seconds >= SLOW and not self._turns.leads and sent - self._led < LEADS:
+            await self._give_way(seconds)
+        elif failed is None:
+            await self._turns.after_own(seconds)
+        self._paused_until = self._loop.time()
+
+    async def _transact(self, replica: Replica, requests: Sequence[Any]) -> tuple[int, ZookeeperError] | None:
+        """Do what `Session.commit` does. If that is slow, ask for the batch that takes this place in the log meanwhile:
+        later, the request would wait behind those of other tasks, which are as slow."""
+        timer = self._loop.call_later(SLOW / 2, replica.read_ahead)
+        try:
+            return await self._session.commit(requests)
+        finally:
+            timer.cancel()
+
+    async def _give_way(self, seconds: float) -> None:
+        """Wait until the leader has written, after a slow transaction of `seconds`. Two other servers would otherwise
+        keep it out: it learns only from its answer that it has lost, and by then the next transaction is on its way."""
+        self._leader_wrote.clear()
+        self._paused_until = self._loop.time() + _GIVING_WAY * seconds
+        with suppress(TimeoutError):
+            async with asyncio.timeout_at(self._paused_until):
+                await self._leader_wrote.wait()
 
     def _rejected(self, nonce: bytes, error: StoreError) -> None:
         """Fail the commits of a transaction that did not happen and would fail again."""
@@ -267,6 +319,14 @@ class LogWriter:
                         waiting.answer.set_exception(
                             OutcomeUnknown("ZooKeeper's log no longer shows whether a commit was written")
                         )
+
+    def _overdue(self, waiting: _Waiting, latest: float) -> None:
+        """Give up a commit, unless it only waits for other requests and it is not yet `latest`."""
+        due = min(max(self._session.answered, self._paused_until) + self._seconds, latest)
+        if due > self._loop.time():
+            waiting.timer = self._loop.call_at(due, self._overdue, waiting, latest)
+        else:
+            self._give_up(waiting)
 
     def _give_up(self, waiting: _Waiting) -> None:
         if waiting.answer.done():

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import re
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager, suppress
@@ -13,6 +14,7 @@ import pytest
 from aiohttp import web
 
 from dkronpy.store.consul import log as consul_log
+from dkronpy.store.consul.machines import MAX_CONNECTIONS
 from dkronpy.store.consul.store import ConsulStore
 from dkronpy.store.contract import (
     Compacted,
@@ -22,6 +24,7 @@ from dkronpy.store.contract import (
     Guard,
     OutcomeUnknown,
     Put,
+    Renewal,
     StoreAccess,
     StoreError,
     StoreFull,
@@ -32,7 +35,7 @@ from tests.support.machine import measured
 from tests.support.proxy import Proxy
 from tests.support.servers import CALM, shared
 from tests.support.small_disk import mounted
-from tests.support.store_faults import WITHIN, Follower, Writers, opened, soon
+from tests.support.store_faults import WITHIN, Follower, Writers, opened, soon, wait_for
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -283,3 +286,19 @@ class TestCluster:
                 await store.get("a")
             cluster[1].start()
             await soon(store)
+
+
+async def test_a_renewal_does_not_wait_for_a_free_connection() -> None:
+    consul = shared(Consul)
+    async with Proxy(consul.address) as proxy, opened(consul.store(proxy.address)) as store:
+
+        async def all_in_use() -> bool:
+            return proxy.delayed == MAX_CONNECTIONS
+
+        proxy.delay(WITHIN, re.compile(b"keys/stuck"))
+        stuck = [asyncio.create_task(store.commit([], [Put("stuck", b"")])) for _ in range(MAX_CONNECTIONS)]
+        await wait_for(all_in_use)
+        assert await store.commit([], [Renewal("lease", b"")]) > 0
+        assert not any(commit.done() for commit in stuck)
+        proxy.cut()
+        await asyncio.gather(*stuck, return_exceptions=True)

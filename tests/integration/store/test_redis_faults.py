@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import shutil
 from typing import TYPE_CHECKING
 
@@ -275,3 +276,10 @@ class TestFailover:
                 async with opened(replica.store()) as other:
                     await follower.check(other)
                 await follower.stop()
+
+
+async def test_connecting_to_a_slow_server_may_take_longer_than_one_call(redis: Redis) -> None:
+    async with Proxy(redis.address) as proxy:
+        proxy.delay(0.25, re.compile(b""))
+        async with opened(redis.store(proxy.address, timeout=1.0)) as store:
+            assert await soon(store) > 0

@@ -1,14 +1,17 @@
-"""Commits to DynamoDB when all tasks of the event loop are cancelled, as at its end."""
+"""Commits to DynamoDB when it is slow, and when all tasks of the event loop are cancelled, as at its end."""
 
 from __future__ import annotations
 
 import asyncio
 
 import pytest
+from botocore.exceptions import ClientError
 
-from dkronpy.store.contract import OutcomeUnknown, Put
-from dkronpy.store.dynamodb.batch import WaitingCommit
+from dkronpy.store.contract import OutcomeUnknown, Put, Renewal, StoreAccess
+from dkronpy.store.dynamodb.batch import Attempt, WaitingCommit
+from dkronpy.store.dynamodb.client import Failed
 from dkronpy.store.dynamodb.writer import TransactionQueue
+from tests.support.virtual_time import run
 
 
 class Table:
@@ -50,3 +53,55 @@ async def test_a_task_that_never_began_is_replaced() -> None:
     await queue.finish()
     second = queue.submit(commit())
     assert await asyncio.wait_for(asyncio.gather(first, second), 5)
+
+
+class SlowTable:
+    """Carries out a transaction `seconds` after it was sent, unless another has moved the head by then."""
+
+    place = "a table"
+
+    def __init__(self, seconds: float) -> None:
+        self._seconds = seconds
+        self._head = 0
+        self._tokens: dict[int, str] = {}
+
+    async def newest(self) -> int:
+        await asyncio.sleep(0.01)
+        return self._head
+
+    async def wrote(self, attempt: Attempt) -> bool:
+        return self._tokens[attempt.number] == attempt.token
+
+    async def transact(self, attempt: Attempt) -> None:
+        await asyncio.sleep(self._seconds)
+        if attempt.before != self._head:
+            head = {"Code": "ConditionalCheckFailed", "Item": {"r": {"N": str(self._head)}}}
+            reasons = [head] + [{"Code": "None"}] * (len(attempt.items("")) - 1)
+            answer = {"Error": {"Code": "TransactionCanceledException"}, "CancellationReasons": reasons}
+            raise Failed(ClientError(answer, "TransactWriteItems"))
+        self._head, self._tokens[attempt.number] = attempt.revision, attempt.token
+
+
+@pytest.mark.parametrize("seconds", [0.5, 2.0])
+def test_servers_take_turns_at_a_slow_table_and_renewals_go_first(seconds: float) -> None:
+    async def main() -> None:
+        loop, table = asyncio.get_running_loop(), SlowTable(seconds)
+        leader, other = (TransactionQueue(table, seconds=StoreAccess([]).timeout, wrote=lambda _: None) for _ in "12")
+
+        async def longest(queue: TransactionQueue, put: Put) -> float:
+            """Commit four times, and return the longest time that it took."""
+            took: list[float] = []
+            for _ in range(4):
+                begun = loop.time()
+                await queue.submit(WaitingCommit([], [put], loop.create_future()))
+                took.append(loop.time() - begun)
+            return max(took)
+
+        backlog = [leader.submit(commit()) for _ in range(8)]  # with the same key, each needs a transaction
+        renewal, write = await asyncio.gather(longest(leader, Renewal("lease", b"")), longest(other, Put("job", b"")))
+        assert renewal < 2 * seconds + 0.6
+        assert write < 3 * seconds + 1
+        assert len(set(await asyncio.gather(*backlog))) == len(backlog)
+        await asyncio.gather(leader.finish(), other.finish())
+
+    run(main())
