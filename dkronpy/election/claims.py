@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import random
+from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Final
 
@@ -19,15 +20,25 @@ log = logging.getLogger(__name__)
 # A server that Raft has elected claims once per election. Whatever Raft says, any server may claim once it has seen
 # neither a renewal of the lease nor another claim for a whole lease. This covers two servers of which one is dead, and
 # an elected server that can't reach the store.
+#
+# The times below hold while renewals arrive every second. A slow store stretches them, by `Claims.stretch`: it is as
+# slow for the next leader, and a change of leaders only adds to its load.
 
 LEASE: Final = 5.0
 """Seconds without a renewal after which the lease has expired."""
 RENEWAL: Final = 1.0
 """Seconds between renewals."""
-STEP_DOWN: Final = 3.0
-"""Seconds without a successful renewal after which a leader steps down, well before its lease expires."""
+FRESH: Final = 3.0
+"""Seconds after it asked for a renewal for which a leader lets runs start, well before its lease expires."""
+LONGEST_FRESH: Final = 6.0
+"""The same on a slow store. With a start lease added, it must stay below the shortest `lost-after`."""
 SPREAD: Final = 1.0
 """Each server waits up to this many seconds longer, drawn at random, so that they do not all claim at once."""
+STEP_DOWN: Final = LEASE + SPREAD
+"""Seconds after which a leader steps down whose renewals get no answer."""
+_JITTER: Final = 0.25
+"""Seconds by which a renewal may be late on a quick store."""
+_MOST_STRETCH: Final = 3.0
 
 
 class Claims:
@@ -39,6 +50,22 @@ class Claims:
         self._patience = 0.0
         self._seen = 0.0
         self._waiting_since = 0.0
+        self._renewal: tuple[int, float] | None = None
+        """The epoch and the time of the newest renewal."""
+        self._gaps = deque([RENEWAL], maxlen=3)
+        """Seconds between the newest renewals."""
+        self.saw(now)
+
+    @property
+    def stretch(self) -> float:
+        """How many times longer than on a quick store the lease lasts now."""
+        return min(max((max(self._gaps) - _JITTER) / RENEWAL, 1.0), _MOST_STRETCH)
+
+    def renewed(self, now: float, epoch: int) -> None:
+        """Note that the leader of `epoch` has renewed its lease."""
+        if self._renewal is not None and self._renewal[0] == epoch:
+            self._gaps.append(now - self._renewal[1])
+        self._renewal = epoch, now
         self.saw(now)
 
     def saw(self, now: float) -> None:
@@ -48,11 +75,11 @@ class Claims:
 
     def _wait(self, now: float) -> None:
         self._waiting_since = now
-        self._patience = LEASE + self._rng.random() * SPREAD
+        self._patience = LEASE * self.stretch + self._rng.random() * SPREAD
 
     def fresh(self, now: float, span: float) -> bool:
-        """Whether the lease has changed in the last `span` seconds."""
-        return now - self._seen <= span
+        """Whether the lease has changed in the last `span` seconds, stretched."""
+        return now - self._seen <= span * self.stretch
 
     def released(self) -> None:
         """Note that the leader has given up the lead. The first server to see it may claim, the others a little

@@ -18,11 +18,22 @@ from typing import Protocol
 
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Change, Mirror, Versioned
-from dkronpy.election.claims import RENEWAL, STEP_DOWN, Claims, Deposed, Outdated, claim, outbid, write_back
+from dkronpy.election.claims import (
+    FRESH,
+    LONGEST_FRESH,
+    RENEWAL,
+    STEP_DOWN,
+    Claims,
+    Deposed,
+    Outdated,
+    claim,
+    outbid,
+    write_back,
+)
 from dkronpy.election.election import Election
 from dkronpy.election.raft import TICK, Raft
 from dkronpy.model.records import Epoch, Lease
-from dkronpy.store.contract import Conflict, Guard, Put, Store, StoreError
+from dkronpy.store.contract import Conflict, Guard, OutcomeUnknown, Put, Renewal, Store, StoreError
 from dkronpy.tasks import TaskEnded, needed
 
 log = logging.getLogger(__name__)
@@ -93,8 +104,9 @@ class Leadership:
 
     @property
     def holds_lease(self) -> bool:
-        """Whether this server leads and has renewed its lease within `STEP_DOWN`, even if it hung since."""
-        return self.epoch > 0 and (self._election is None or time.monotonic() - self._renewed < STEP_DOWN)
+        """Whether this server leads and has renewed its lease within `FRESH`, even if it hung since."""
+        fresh = min(FRESH * self._claims.stretch, LONGEST_FRESH)
+        return self.epoch > 0 and (self._election is None or time.monotonic() - self._renewed < fresh)
 
     async def run(self) -> None:
         """Take part until `stop`, then hand over."""
@@ -150,7 +162,7 @@ class Leadership:
             return None
         leader = stored.value.node
         gives_way = raft.given_by == leader and self._claims.permits(raft.term)
-        healthy = self._claims.fresh(now, STEP_DOWN) and raft.hears(leader) and not gives_way
+        healthy = self._claims.fresh(now, FRESH) and raft.hears(leader) and not gives_way
         return leader if healthy else None
 
     async def _vote(self, group: asyncio.TaskGroup, election: Election) -> None:
@@ -185,10 +197,12 @@ class Leadership:
         for change in changes:
             if change.kind == self._keys.lease.name:
                 self._lease = change.new
-                if change.new is not None and change.new.released:
+                if change.new is None:
+                    self._claims.saw(time.monotonic())
+                elif change.new.released:
                     self._claims.released()
                 else:
-                    self._claims.saw(time.monotonic())
+                    self._claims.renewed(time.monotonic(), change.new.epoch)
             elif change.kind == self._keys.epoch.name:
                 self._claims.saw(time.monotonic())
                 self._note_epoch()
@@ -280,24 +294,26 @@ class Leadership:
             raise Deposed(f"the current runs can't be written back to the store: {error}") from error
 
     async def _renew_lease(self, epoch: Versioned[Epoch]) -> None:
-        """Renew the lease while leading. Raises Deposed once the store has confirmed nothing for `STEP_DOWN`.
+        """Renew the lease while leading. Raises Deposed once the store has confirmed nothing for `STEP_DOWN`, or for
+        `FRESH` if it refuses renewals.
 
-        That time counts from the store's answers. A slow store is as slow for the next leader, and a change of leaders
-        only adds to its load. What must count from the requests is the permission to start runs: `holds_lease`."""
+        That time counts from the store's answers. What must count from the requests is the permission to start runs:
+        `holds_lease`. It ends by itself, so it does no harm to wait for a store that may just have become slow."""
         guards = [Guard(self._keys.epoch(), epoch.revision)]
         confirmed = time.monotonic()
         for number in count(1):
-            record = Put(self._keys.lease(), encode(Lease(epoch.value.epoch, number)))
-            begun = time.monotonic()
+            record = Renewal(self._keys.lease(), encode(Lease(epoch.value.epoch, number)))
+            begun, stretch = time.monotonic(), self._claims.stretch
             try:
-                async with asyncio.timeout(max(confirmed + STEP_DOWN - begun, 0)):
+                async with asyncio.timeout(max(confirmed + STEP_DOWN * stretch - begun, 0)):
                     await self._store.commit(guards, [record])
             except Conflict:
                 raise Deposed(f"epoch {epoch.value.epoch} has ended") from None
             except (StoreError, TimeoutError) as error:
-                if time.monotonic() - confirmed >= STEP_DOWN:
+                patience = stretch * (STEP_DOWN if isinstance(error, OutcomeUnknown | TimeoutError) else FRESH)
+                if time.monotonic() - confirmed >= patience:
                     why = str(error) or "the store does not answer"
-                    raise Deposed(f"the lease could not be renewed for {STEP_DOWN:.0f} s: {why}") from error
+                    raise Deposed(f"the lease could not be renewed for {patience:.0f} s: {why}") from error
                 await asyncio.sleep(RENEWAL / 5)
             else:
                 self._renewed, confirmed = begun, time.monotonic()

@@ -174,6 +174,8 @@ class Sessions:
         self._take_secrets: set[str] = set()
         """The nodes that can give secrets to executions."""
         self._warned = False
+        self._ungranted: dict[str, int] = {}
+        """The newest request for a start lease of each node that has yet to get it."""
         self._open: dict[str, Session] = {}
         self._missing: dict[str, float] = {}
         """Nodes that `missing_for` found without a session, with the time (on the loop's clock) of the first such
@@ -197,6 +199,7 @@ class Sessions:
     def _forget(self, node: str) -> None:
         self.spools.pop(node, None)
         self.offers.pop(node, None)
+        self._ungranted.pop(node, None)
         for key in [key for key in self.unconfirmed if key[3] == node]:
             del self.unconfirmed[key]
 
@@ -239,8 +242,8 @@ class Sessions:
                 (self._take_secrets.add if message.takes_secrets else self._take_secrets.discard)(session.node)
                 self._inbox.inventories.append((session.node, message))
             case LeaseRequest(at):
-                if self._holds_lease():
-                    session.send(LeaseGrant(at))
+                self._ungranted[session.node] = at
+                self._grant(session)
                 return
             case Rejected(key):
                 self.unconfirmed.pop(key, None)
@@ -249,6 +252,11 @@ class Sessions:
             self._wake()
 
     # ---- to nodes
+
+    def _grant(self, session: Session) -> None:
+        """Give the node the start lease that it has asked for, if this leader may."""
+        if session.node in self._ungranted and self._holds_lease():
+            session.send(LeaseGrant(self._ungranted.pop(session.node)))
 
     def send_orders(self, dispatches: Sequence[Dispatch], planned_for: Mapping[str, Session]) -> None:
         """Send each order to its node, if the node is still in the session that the order was planned for.
@@ -262,6 +270,7 @@ class Sessions:
             if not dispatch.spool or session is None or session is not planned_for.get(order.node):
                 continue
             if (ready := self._with_secrets(order, session)) is not None:
+                self._grant(session)  # a slow store may have confirmed the renewal only together with this step
                 session.send(Orders(dispatch.spool, (ready,)))  # together, they might exceed a frame
                 self.unconfirmed[order.key] = now
 

@@ -2,7 +2,10 @@ from __future__ import annotations
 
 import random
 
-from dkronpy.election.claims import LEASE, SPREAD, Claims
+from dkronpy.config.settings import MIN_LOST_AFTER
+from dkronpy.election.claims import LEASE, LONGEST_FRESH, SPREAD, Claims
+from dkronpy.model.order import START_LEASE
+from dkronpy.model.units import SECOND
 
 
 def test_an_election_permits_one_claim() -> None:
@@ -40,3 +43,16 @@ def test_an_attempted_claim_does_not_count_as_a_leader() -> None:
     assert not claims.fresh(LEASE + 1, LEASE)
     claims.saw(LEASE + 2)
     assert claims.fresh(LEASE + 2, LEASE)
+
+
+def test_a_change_of_leaders_does_not_stretch_the_lease() -> None:
+    claims = Claims(0.0, random.Random(1))
+    claims.renewed(1, epoch=1)
+    claims.renewed(7, epoch=2)
+    assert claims.due(7 + LEASE + SPREAD, None)
+    claims.renewed(9, epoch=2)
+    assert not claims.due(9 + LEASE + SPREAD, None)
+
+
+def test_a_deposed_leaders_orders_expire_before_a_run_counts_as_lost() -> None:
+    assert LONGEST_FRESH * SECOND + START_LEASE < MIN_LOST_AFTER

@@ -75,7 +75,7 @@ def test_late_messages_do_not_change_the_leader(seed: int) -> None:
     run(main())
 
 
-@pytest.mark.parametrize(("commit", "least"), [(1.4, 1.0), (2.0, 0.4)])
+@pytest.mark.parametrize(("commit", "least"), [(0.5, 1.0), (1.0, 1.0), (1.4, 1.0), (2.1, 1.0), (4.5, 0.3)])
 def test_a_slow_store_does_not_change_the_leader(commit: float, least: float) -> None:
     """`commit` is the seconds of a commit, `least` the part of the time in which the leader lets nodes start runs."""
 
@@ -87,7 +87,7 @@ def test_a_slow_store_does_not_change_the_leader(commit: float, least: float) ->
         await asyncio.sleep(30)
         assert len(servers.terms) == 1
         await first.kill()
-        leader = await servers.wait_for_leader()
+        leader = await servers.wait_for_leader(20)
         await asyncio.sleep(5)
         leads = [await asyncio.sleep(0.1, leader.leads) for _ in range(300)]
         assert len(servers.terms) == 2
@@ -102,8 +102,26 @@ def test_a_leader_steps_down_if_the_store_does_not_answer() -> None:
         servers = Servers("s1", "s2", "s3")
         leader = await servers.wait_for_leader()
         leader.store.latency = lambda: 20
-        assert 2 <= await servers.until(lambda: not leader.leadership.epoch, 5) < 3.1
+        begun = now()
+        assert 2 <= await servers.until(lambda: not leader.leads, 5) < 3.1
         assert await servers.until(servers.leader, 5) > 1.5
+        assert now() - begun < 6.1
+        await servers.until(lambda: not leader.leadership.epoch, begun + 6.1 - now())
+        await servers.close()
+
+    run(main())
+
+
+def test_a_store_that_is_quick_again_shortens_the_lease_again() -> None:
+    async def main() -> None:
+        servers = Servers("s1", "s2", "s3")
+        leader = await servers.wait_for_leader()
+        for latency in (1.0, 0.002):
+            leader.store.latency = lambda latency=latency: latency
+            await asyncio.sleep(10)
+        leader.store.latency = lambda: 20
+        await servers.until(lambda: not leader.leads, 3.1)
+        await servers.until(servers.leader, 4.1)
         await servers.close()
 
     run(main())

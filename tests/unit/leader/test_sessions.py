@@ -231,6 +231,17 @@ async def test_nodes_get_start_leases_while_the_leader_has_its_lease() -> None:
         assert [message for message in session.sent if isinstance(message, LeaseGrant)] == [LeaseGrant(7)]
 
 
+async def test_a_start_lease_that_had_to_wait_comes_before_the_next_order() -> None:
+    async with leading() as bench:
+        session = bench.attach()
+        bench.holds = False
+        bench.leader.sessions.receive(session, LeaseRequest(8))
+        bench.holds = True
+        await bench.ask_for_a_run()
+        await bench.eventually(session.orders)
+        assert session.sent[0] == LeaseGrant(8)
+
+
 async def test_acknowledges_a_stored_result_but_not_a_stored_loss() -> None:
     async with leading(lost_after=0.5) as bench:
         session = bench.attach()
