@@ -38,7 +38,8 @@ HTTP_PORT = 8080
 GOSSIP_PORT = 8946
 RPC_PORT = 6868
 STATSD_PORT = 8125
-MIN_ETCD_QUOTA = parse_size("16MB")
+MIN_ETCD_QUOTA = parse_size("1GB")
+"""The log of the history may take 256 MB, and old revisions as much again."""
 MIN_LOST_AFTER = parse_duration("10s")
 """A node that has lost contact may start runs for this long (ns), so no run counts as lost earlier."""
 

@@ -1,11 +1,13 @@
 """How a server becomes the leader and steps down.
 
-may claim           epoch raised          stop follow ────────────► claim ────────────► lead ────────────► hand over ▲
-│                   │ └────── failed ──────┴──── step down ────┘
+             may claim           epoch raised          stop
+    follow ────────────► claim ──────────────► lead ──────────► hand over
+       ▲                   │                    │
+       └────── failed ─────┴───── step down ────┘
 
 Raft elects a server quickly, but promises nothing: an election only permits a claim. The epoch in the store decides who
-leads, and the lease shows the other servers that the leader is there. With an embedded store there are no other
-servers: this one claims at once and needs neither election nor lease."""
+leads, and the lease shows the other servers that the leader is there. A server that has its store to itself
+claims at once and needs neither election nor lease."""
 
 from __future__ import annotations
 
@@ -34,7 +36,7 @@ from dkronpy.election.election import Election
 from dkronpy.election.raft import TICK, Raft
 from dkronpy.model.records import Epoch, Lease
 from dkronpy.store.contract import Conflict, Guard, OutcomeUnknown, Put, Renewal, Store, StoreError
-from dkronpy.tasks import TaskEnded, needed
+from dkronpy.tasks import TaskEnded, leaves, needed
 
 log = logging.getLogger(__name__)
 
@@ -62,7 +64,7 @@ class Term(Protocol):
 
 class Leadership:
     """Takes one server through these states. `begin` makes the term for an epoch. `unable` returns why this server may
-    not lead now, or None. There is no `election` with an embedded store."""
+    not lead now, or None. A server alone has no `election`."""
 
     def __init__(
         self,
@@ -256,7 +258,7 @@ class Leadership:
                 renewing = None
                 if self._election is not None:
                     renewing = needed(group, self._renew_lease(epoch), "the lease's renewal")
-                    await self._catch_up(epoch)
+                await self._catch_up(epoch)
                 self._term = term = self._begin(epoch)
                 self.epoch = epoch.value.epoch
                 if self._stopping.is_set():
@@ -265,13 +267,13 @@ class Leadership:
                 if renewing is not None:
                     renewing.cancel()
         except* Outdated as errors:
-            first = _first(errors)
+            first = leaves(errors)[0]
             seen = first.seen if isinstance(first, Outdated) else 0
             log.warning("%s, which is higher than this leader's", first, extra=extra)
         except* Deposed as errors:
-            log.warning("no longer leading: %s", _first(errors), extra=extra)
+            log.warning("no longer leading: %s", leaves(errors)[0], extra=extra)
         except* TaskEnded as errors:
-            log.error("stepping down: %s", _first(errors), exc_info=errors, extra=extra)
+            log.error("stepping down: %s", leaves(errors)[0], exc_info=errors, extra=extra)
             await asyncio.sleep(RECLAIM)
         finally:
             self._term = None
@@ -350,9 +352,3 @@ class Leadership:
             return
         except (StoreError, TimeoutError) as error:
             log.warning("no server has taken over the lead: %s", error or "no other server claimed")
-
-
-def _first(errors: BaseExceptionGroup[Exception]) -> BaseException:
-    """Return the first exception in nested groups."""
-    inner = errors.exceptions[0]
-    return _first(inner) if isinstance(inner, BaseExceptionGroup) else inner

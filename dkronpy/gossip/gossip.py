@@ -371,7 +371,8 @@ class Gossip:
 
         The first attempt is made in any case. Gossip may have told this node of others by then, but only the answer to
         a join tells it that they take it for dead."""
-        remembered = [at for name, at in self._remembered.members.items() if name != self._settings.name]
+        others = (at for name, at in self._remembered.members.items() if name != self._settings.name)
+        remembered = [at for at in others if at != self.address]  # this node may have got another one's address
         for pause in pauses(self._settings.profile.reconnect_interval / SECOND):
             if not remembered or self._leaving:
                 return

@@ -225,8 +225,11 @@ def crowded(etcd: EtcdState, quota: int) -> bool:
 
 
 def fragmented(etcd: EtcdState, quota: int) -> bool:
-    """Whether to give free space back. etcd uses it again by itself, but it counts towards the quota."""
+    """Whether to give free space back. etcd uses it again by itself, but it counts towards the quota. A full etcd
+    may not know how much is free: it counts that when it writes."""
     free = etcd.size - etcd.in_use
+    if etcd.full:
+        return near_quota(etcd, quota)
     return free > min(quota // 8, _MOST_FREE) and (free > etcd.in_use or near_quota(etcd, quota))
 
 

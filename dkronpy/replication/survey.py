@@ -126,7 +126,8 @@ class Survey:
                 channel.send(request)
                 return await _while_sending(channel, _next_message(channel))
         except (ChannelError, ClientError, OSError) as error:
-            if isinstance(error, WSServerHandshakeError) and error.status == 404:  # an older release
+            unknown_path = isinstance(error, WSServerHandshakeError) and error.status == 404
+            if unknown_path and self.alive().get(name) == address:  # an older release, not an agent at its old address
                 return Stands(Standing(name, Stage.OUTSIDE))
             return NotYet(f"{name} does not answer at {address}: {str(error) or 'it takes too long'}")
 

@@ -91,6 +91,7 @@ class EtcdUpkeep:
             await here.etcd.client.defragment()
             here.state = after = await here.etcd.client.state()
         log.info("defragmented etcd: %d MB instead of %d", after.size >> 20, state.size >> 20)
+        await asyncio.sleep(2 * KEPT_CROWDED)  # only another compaction can free more
 
     async def _end_alarm(self, state: rules.EtcdState) -> None:
         states = [member.etcd for member in self._here.members if member.etcd is not None]

@@ -35,6 +35,7 @@ def secure_channel(target: str, credentials: ChannelCredentials, options: Option
 
 class ResponseHeader:
     member_id: int
+    raft_term: int
     revision: int
 
 class KeyValue:

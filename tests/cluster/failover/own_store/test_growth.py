@@ -40,9 +40,9 @@ def fill(server: ClusterNode, hook: str) -> None:
     server.call("PUT", "/v1/channels/ops", {"webhook": hook})
     server.call("PUT", "/v1/secrets/db", {"value": "swordfish"})
     server.call("PUT", "/v1/roles/team", {"level": "viewer"})
-    command = {"command": "sh -c 'test $PASSWORD = swordfish'"}
+    command = {"command": "test $PASSWORD = swordfish", "shell": "true", "env": {"PASSWORD": {"secret": "db"}}}
     job = {"schedule": "@manually", "tags": {"server": "true"}, "executor": "shell", "executor_config": command}
-    server.call("POST", "/v1/jobs", {"name": "old", "env": {"PASSWORD": {"secret": "db"}}, "retention": {"count": 10_000}, **job})
+    server.call("POST", "/v1/jobs", {"name": "old", "retention": {"count": 10_000}, **job})
     server.call("POST", "/v1/jobs/old/run", {"at": "2099-01-01T00:00:00Z"})
     groups = [time.time_ns() - (RUNS - number) * SECOND for number in range(RUNS)]
     runs = [{"group": group, "finished_at": rfc3339(group), "success": True, "output": "done"} for group in groups]
@@ -81,9 +81,6 @@ def test_a_server_in_use_grows_and_then_survives_the_loss_of_each_machine(
         s3.call("POST", "/v1/channels/ops/test")
         assert hook.requests
 
-    s2.call("POST", "/v1/jobs/old")
-    until(lambda: s3.call("GET", "/v1/jobs/old")["success_count"] > RUNS, 60, "a run has got the secret")
-
     for server in first.servers:
         time.sleep(1.5 - time.time() % 1)  # between two fires: what a lost machine was running is lost
         server.clean_up()
@@ -96,6 +93,9 @@ def test_a_server_in_use_grows_and_then_survives_the_loss_of_each_machine(
     assert first.disagreements(since, end) == []
     span = f"until={rfc3339(end * SECOND)}"
     until(lambda: [*s1.executions(span)] == [*s2.executions(span)] == [*s3.executions(span)], 60, "all histories agree")
+
+    s2.call("POST", "/v1/jobs/old")
+    until(lambda: s3.call("GET", "/v1/jobs/old")["success_count"] > RUNS, 60, "a run has got the secret")
 
 
 def test_servers_that_cannot_join_end_with_the_reason(first: Cluster) -> None:

@@ -8,11 +8,13 @@ import re
 import shutil
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from urllib.error import HTTPError
 
 import pytest
 
+from dkronpy.model.times import rfc3339
 from tests.cluster.failover.test_rotation import done
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.network import Network
@@ -22,13 +24,17 @@ pytestmark = pytest.mark.needs("etcd")
 
 
 def test_a_full_store_gets_room_again(make_cluster: Callable[..., Cluster]) -> None:
-    cluster = make_cluster(store=None, options=["--etcd-quota=16MB"])
+    cluster = make_cluster(store=None)
+    for each in cluster.servers:
+        each.module = ["tests.support.small_quota"]
     cluster.start()
     last, server = cluster.etcd_leader(), cluster.servers[0]
+    server.call("POST", "/v1/jobs", {"name": "loud", "executor": "external", "schedule": "@yearly"})
 
-    def write() -> bool:
+    def write(group: int) -> bool:
+        run = {"group": group, "finished_at": rfc3339(group), "success": True, "output": os.urandom(125_000).hex()}
         try:
-            server.call("PUT", "/v1/settings", {"env": {"FILLER": os.urandom(7000).hex()}})
+            server.call("POST", "/v1/jobs/loud/executions", [run])
         except HTTPError as error:
             error.close()
             if error.code not in (503, 507):
@@ -36,12 +42,13 @@ def test_a_full_store_gets_room_again(make_cluster: Callable[..., Cluster]) -> N
             return False
         return True
 
-    while write():
-        pass
+    for _ in range(100):  # 25 MB
+        until(partial(write, time.time_ns()), 120, "the store takes the write")
     until(lambda: all("defragmented etcd" in each.logged() for each in cluster.servers), 100, "all are defragmented")
-    until(write, 60, "the store takes writes again")
+    assert any("etcd has room again" in each.logged() for each in cluster.servers)
     times = {each: re.search(r"(\S+) INFO +defragmented", each.logged())[1] for each in cluster.servers}
     assert max(times, key=times.get) is last or cluster.etcd_leader() is not last
+    until(lambda: all(len([*s.executions("job=loud")]) == 100 for s in cluster.servers), 60, "all have all runs")
 
 
 def install(program: Path, version: str) -> None:

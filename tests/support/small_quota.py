@@ -1,0 +1,18 @@
+"""`python -m tests.support.small_quota agent ...` runs a server whose etcd has less room than the settings allow."""
+
+from __future__ import annotations
+
+import sys
+
+from dkronpy.cli.main import main
+from dkronpy.config import Settings
+from dkronpy.replication.situation import Situation
+
+if __name__ == "__main__":
+    build = Situation.__init__
+
+    def cramped(self: Situation, settings: Settings, *others: object) -> None:
+        build(self, settings.model_copy(update={"etcd_quota": 16 << 20}), *others)
+
+    Situation.__init__ = cramped
+    sys.exit(main())

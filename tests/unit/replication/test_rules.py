@@ -1,0 +1,134 @@
+"""What a server does about the others."""
+
+from __future__ import annotations
+
+import itertools
+
+import pytest
+
+from dkronpy.replication import rules
+from dkronpy.replication.files import Membership, Seat, Stage
+from dkronpy.replication.rules import EtcdState, Standing
+
+MB = 1 << 20
+WORKS = EtcdState("3.4.23", quorum=True)
+LEADS = EtcdState("3.4.23", quorum=True, leads=True)
+THREE = Membership(Stage.MEMBER, "c", era="e", seats=tuple(Seat(n, f"s{n}", f"https://old{n}") for n in (1, 2, 3)))
+
+
+def new(name, **more):
+    return Standing(name, Stage.NEW, joins=True, **more)
+
+
+def alone(name, **more):
+    return Standing(name, Stage.ALONE, **more)
+
+
+def member(name, etcd=WORKS, **more):
+    return Standing(
+        name, Stage.MEMBER, **{"cluster": "c", "era": "e", "etcd": etcd, "url": f"https://old{name[1]}"} | more
+    )
+
+
+def views(servers):
+    return [(me, [other for other in servers if other is not me]) for me in servers]
+
+
+def test_exactly_one_of_several_new_servers_makes_the_store():
+    reasons = [rules.why_wait(me, others, [], 3) for me, others in views([new("s2"), new("s1"), new("s3")])]
+    assert reasons == ["waits for s1 to make the store", None, "waits for s1 to make the store"]
+
+
+@pytest.mark.parametrize(
+    ("others", "silent", "reason"),
+    [
+        ([new("s2")], [], "waits for 3 servers (bootstrap-expect), sees 2: s1, s2"),
+        ([new("s2"), new("s3")], ["s4"], "waits for an answer from s4"),
+        ([new("s2"), new("s3", cluster="c")], [], "s3 belonged to a cluster"),
+    ],
+)
+def test_no_store_is_made_while_another_may_exist(others, silent, reason):
+    assert reason in rules.why_wait(new("s1"), others, silent, 3)
+
+
+def test_a_new_server_asks_a_member_with_a_majority_of_the_store_in_use():
+    others = [alone("a", used=False), member("s1", etcd=None), member("s3"), member("s2"), new("b")]
+    assert rules.host_of(new("n"), others).name == "s2"
+    assert rules.host_of(new("n"), [new("b")]) is None
+
+
+def test_a_recovered_server_supersedes_a_working_majority():
+    survivor, old = alone("s3", cluster="c", generation=1, joins=True, started=9), [member("s1"), member("s2")]
+    assert "recovered without this server" in rules.why_give_up(old[0], [old[1], survivor])
+    assert rules.why_give_up(survivor, old) is None
+    assert rules.stronger_rival(survivor, old) is None
+    assert rules.about_rivals(survivor, old) == ""
+    assert rules.host_of(new("n"), [*old, survivor]) is survivor
+    assert rules.host_of(new("n", cluster="c", generation=1), old) is None
+
+
+def test_of_two_stores_exactly_one_stays_and_none_in_use_is_given_up():
+    kinds = list(itertools.product([True, False], [True, False], ["", "era"]))
+    for first, second in itertools.product(kinds, repeat=2):
+        pair = [
+            Standing(name, Stage.MEMBER if era else Stage.ALONE, name, 0, era and name, used, joins, started)
+            for name, started, (used, joins, era) in (("a", 1, first), ("b", 2, second))
+        ]
+        assert sum(rules.stronger_rival(me, others) is None for me, others in views(pair)) == 1
+        leaving = [me for me, others in views(pair) if rules.why_give_up(me, others)]
+        assert [server.used for server in leaving] == ([] if first[0] and second[0] else [False])
+
+
+def test_the_server_that_was_there_first_stays():
+    first, second = alone("z", joins=True, started=1), alone("a", joins=True, started=2)
+    assert rules.stronger_rival(second, [first]) is first
+    assert rules.stronger_rival(first, [Standing("o", Stage.OUTSIDE, joins=True, started=2)]) is None
+
+
+@pytest.mark.parametrize(
+    ("voters", "missing", "more"), [(1, 0, 0), (2, 0, 0), (3, 0, 1), (3, 2, -1), (4, 0, 1), (5, 1, 1)]
+)
+def test_how_many_servers_may_fail(voters, missing, more):
+    assert rules.tolerated(voters, missing) == more
+
+
+def test_a_member_can_be_spared_only_if_the_rest_has_a_majority():
+    working = [member("s1"), member("s2")]
+    assert rules.can_spare("s3", THREE, working)
+    assert not rules.can_spare("s2", THREE, working)
+    assert "lacks s3, and survives the loss of no more" in rules.risk(THREE, working)
+    assert rules.risk(THREE, [*working, member("s3")]) == ""
+
+
+def test_members_take_turns_and_the_leader_comes_last():
+    waiting, order = [member("s1", LEADS, wants_turn=True), *(member(n, wants_turn=True) for n in ("s3", "s2"))], []
+    while waiting:
+        (due,) = [me for me, others in views(waiting) if rules.is_next(me, others)]
+        order.append(due.name)
+        waiting.remove(due)
+    assert order == ["s2", "s3", "s1"]
+    assert not rules.is_next(member("s2"), [member("s1", LEADS, has_turn=True)])
+
+
+def test_only_two_members_that_have_both_moved_need_a_detour():
+    moved = [member(name, url=f"https://new{name}") for name in ("s1", "s2")]
+    assert rules.needs_detour(moved[0], [moved[1]], THREE)
+    assert not rules.needs_detour(moved[0], [member("s3")], THREE)
+    assert not rules.needs_detour(member("s3"), moved, THREE)
+
+
+@pytest.mark.parametrize(
+    ("program", "fits"), [("3.4.30", False), ("3.5.0", True), ("3.6.0-rc.1", True), ("3.7.0", False), ("4.0.0", False)]
+)
+def test_etcd_moves_up_by_one_minor_version(program, fits):
+    problem = rules.version_problem(program, "3.5.21")
+    assert problem is None if fits else "install etcd 3.5 or 3.6" in problem
+
+
+@pytest.mark.parametrize(
+    ("size", "in_use", "full", "due"),
+    [(200, 1, False, False), (600, 100, False, True), (2000, 1500, False, False), (3500, 3000, False, True),
+     (4096, 4096, True, True), (10, 10, True, False)],
+)  # fmt: skip
+def test_when_to_defragment(size, in_use, full, due):
+    assert rules.fragmented(EtcdState("3.4.23", 1, size * MB, in_use * MB, full=full), 4096 * MB) is due

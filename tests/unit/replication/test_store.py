@@ -1,0 +1,92 @@
+"""A store moves while it is in use."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from dkronpy.replication.files import Membership, Stage
+from dkronpy.replication.store import MovableStore, first_revision, write_all
+from dkronpy.store.contract import Compacted, Conflict, Delete, Guard, Put, Unavailable
+from dkronpy.store.embedded.store import SqliteStore
+
+GROWN = first_revision(Membership(Stage.MEMBER))
+
+
+@pytest.fixture
+async def files(tmp_path):
+    stores = SqliteStore(tmp_path / "source"), SqliteStore(tmp_path / "target")
+    for store in stores:
+        await store.open()
+    yield stores
+    for store in stores:
+        await store.close()
+
+
+@pytest.fixture
+def store(files):
+    movable = MovableStore()
+    movable.place(files[0])
+    return movable
+
+
+async def content(store):
+    return {entry.key: entry.value for entry in (await store.list("", limit=10_000)).entries}
+
+
+async def test_no_commit_is_lost_during_the_move(store, files):
+    expected = {f"old/{number}": b"old" for number in range(2500)}
+    await write_all(store, expected.items())
+    moved, before = asyncio.Event(), len(expected)
+
+    async def write(name, number):
+        while not moved.is_set():
+            await store.commit([], [Put(f"{name}/{number}", b"new"), Delete(f"old/{number}")])
+            expected[f"{name}/{number}"] = b"new"
+            expected.pop(f"old/{number}", None)
+            number += 7
+
+    async with asyncio.TaskGroup() as group:
+        for start in range(3):
+            group.create_task(write(f"writer{start}", start))
+        async with store.copied_to(files[1]):
+            store.place(files[1], GROWN)
+        moved.set()
+    assert await content(store) == expected
+    assert sum(key.startswith("old/") for key in expected) < before
+
+
+async def test_revisions_grow_and_old_ones_do_not_hold(store, files):
+    await store.commit([], [Put("a", b"0")])
+    old = await store.commit([], [Put("a", b"1")])
+    watch = store.watch("", old)
+    async with store.copied_to(files[1]):
+        store.place(files[1], GROWN)
+    with pytest.raises(Compacted):
+        await anext(watch)
+    entry = await store.get("a")
+    assert entry.revision > old
+    with pytest.raises(Conflict):
+        await store.commit([Guard("a", old)], [Put("a", b"2")])
+    new = await store.commit([Guard("a", entry.revision), Guard("b", 0)], [Put("a", b"3")])
+    watch = store.watch("", entry.revision)
+    assert [(event.value, event.revision) for event in await anext(watch)] == [(b"3", new)]
+    await watch.aclose()
+
+
+async def test_commits_go_on_after_a_move_has_failed(store, files):
+    await store.commit([], [Put("a", b"1")])
+    await files[1].close()
+    with pytest.raises(Unavailable):
+        async with store.copied_to(files[1]):
+            pytest.fail("the copy can't be complete")
+    await store.commit([], [Put("a", b"2")])
+    assert await content(store) == {"a": b"2"}
+
+
+def test_each_move_has_higher_revisions():
+    stages = [Membership(stage, "c", generation) for generation in (0, 1) for stage in (Stage.ALONE, Stage.MEMBER)]
+    bases = [first_revision(membership) for membership in stages]
+    assert bases[0] == 0
+    assert bases == sorted(set(bases))
