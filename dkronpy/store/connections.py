@@ -213,7 +213,7 @@ class Failover(ABC, Generic[M, C]):
 
 SLOW: Final = 0.4
 """Seconds from which a transaction is slow."""
-ROUNDS: Final = 6
+ROUNDS: Final = 10
 """While the store answers, a commit may wait for others until it has taken this many time limits."""
 _PAUSE: Final = 0.3
 """Seconds of the leader's pause."""
@@ -229,8 +229,8 @@ class Turns:
         self._renewed = float("-inf")
         self._renewal: asyncio.Future[int] | None = None
         self._renews = asyncio.Event()
-        self._previous = 0.0
-        """The seconds of the previous transaction."""
+        self.took = 0.0
+        """The seconds of the newest transaction that has succeeded."""
 
     @property
     def leads(self) -> bool:
@@ -244,7 +244,7 @@ class Turns:
     async def after_own(self, seconds: float) -> None:
         """Call after a transaction that has succeeded in `seconds`. The leader doesn't pause after a single slow one,
         or if a renewal waits. Another server's pause ends when it begins to lead."""
-        previous, self._previous = self._previous, seconds
+        previous, self.took = self.took, seconds
         if seconds < SLOW or (self._renewal is not None and not self._renewal.done()):
             return
         if not self.leads:

@@ -32,8 +32,8 @@ _LOOKED_AT: Final = 256
 
 
 class TransactionQueue:
-    """The only writer to the table in this process. It tries a transaction for at most `seconds`, and anew if
-    another server's came first. It calls `wrote` after each success."""
+    """The only writer to the table in this process. It tries a transaction for at most `seconds` longer than the last
+    one took, and anew if another server's came first. It calls `wrote` after each success."""
 
     def __init__(self, table: Table, *, seconds: float, wrote: Callable[[Attempt], None]) -> None:
         self._table = table
@@ -100,11 +100,12 @@ class TransactionQueue:
         """Settle every commit of the batch. If DynamoDB does not answer, fail the waiting commits too: they have waited
         as long."""
         attempt: Attempt | None = None
-        self._why = f"no answer within {self._seconds:g} s"
+        seconds = self._seconds + min(round(self._turns.took, 1), self._seconds)
+        self._why = f"no answer within {seconds:g} s"
         clock = asyncio.get_running_loop().time
         latest = clock() + ROUNDS * self._seconds
         try:
-            async with asyncio.timeout(self._seconds) as limit:
+            async with asyncio.timeout(seconds) as limit:
                 while batch.commits:
                     if self._newest is None:
                         self._newest = await self._table.newest()
@@ -116,7 +117,7 @@ class TransactionQueue:
                         await self._turns.after_own(clock() - sent)
                         return
                     if await self._drop_failed(batch, attempt, reasons):
-                        limit.reschedule(min(clock() + self._seconds, latest))
+                        limit.reschedule(min(clock() + seconds, latest))
                     if self._waiting and renews(self._waiting[0].operations) and batch.add(self._waiting[0]):
                         self._waiting.popleft()
         except (TimeoutError, Unavailable) as error:
