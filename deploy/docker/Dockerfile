@@ -26,14 +26,16 @@ RUN /opt/build/bin/pip wheel --no-deps --no-build-isolation --wheel-dir /wheels 
     && find botocore/data -mindepth 1 -maxdepth 1 -type d ! -name dynamodb ! -name 'sso*' ! -name sts ! -name signin -exec rm -r {} +
 
 FROM ${PYTHON_IMAGE}
-# tini passes TERM and HUP to the agent and reaps orphaned processes of jobs.
-RUN if ! command -v tini; then \
-        apt-get update && apt-get install --yes --no-install-recommends tini && rm -rf /var/lib/apt/lists/*; \
+# tini passes TERM and HUP to the agent and reaps orphaned processes of jobs. Servers run etcd for their store. It only moves
+# up by one minor version at a time, so a new base image must not skip one.
+RUN missing="$(command -v tini >/dev/null || echo tini) $(command -v etcd >/dev/null || echo etcd-server)" \
+    && if [ "$missing" != " " ]; then \
+        apt-get update && apt-get install --yes --no-install-recommends $missing && rm -rf /var/lib/apt/lists/*; \
     fi \
     && useradd --uid 8946 --user-group --create-home dkron \
     && install --directory --owner dkron --group dkron --mode 0700 /var/lib/dkron /cluster
 COPY --from=build /opt/dkron /opt/dkron
-COPY deploy/docker/init-cluster /usr/local/bin/
+COPY deploy/docker/check-volume deploy/docker/init-cluster /usr/local/bin/
 ENV PATH=/opt/dkron/bin:$PATH \
     PYTHONUNBUFFERED=1 \
     DKRON_DATA_DIR=/var/lib/dkron \
@@ -41,7 +43,7 @@ ENV PATH=/opt/dkron/bin:$PATH \
 USER dkron
 WORKDIR /home/dkron
 VOLUME /var/lib/dkron
-EXPOSE 8080 8946 8946/udp 6868
+EXPOSE 8080 8946 8946/udp 6868 7868
 # Every node responds on its RPC port. For a server, set HEALTH_URL=http://127.0.0.1:8080/readiness, also if its API has TLS,
 # but not if it wants certificates from its callers.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s --retries=3 \

@@ -8,6 +8,9 @@ resources:
   - services.yaml
   - servers.yaml
   - agents.yaml
+# For a store outside the servers:
+# patches:
+#   - path: outside-etcd.yaml
 images:
   - name: dkronpy
     newName: registry.example.com/dkronpy

@@ -5,7 +5,7 @@ metadata:
   name: dkron
 type: Opaque
 stringData:
-  # The output of dkron keygen. Nodes use it to authenticate each other and to encrypt gossip.
+  # The output of dkron keygen. Nodes use it to authenticate each other and to encrypt their traffic.
   encrypt: ""
   # The API's tokens, one per line: read|write TOKEN [NAME]. Create them with dkron keygen, too.
   tokens: ""

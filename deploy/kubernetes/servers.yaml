@@ -1,3 +1,5 @@
+# The servers keep the store themselves. If yours have used an outside etcd so far, first read "If your cluster has an outside
+# etcd" in docs/deployment.md.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -6,8 +8,10 @@ metadata:
 spec:
   serviceName: dkron-servers
   replicas: 3
-  # Start all at once: the first server waits for the others.
+  # Start all at once: no server is ready without a majority.
   podManagementPolicy: Parallel
+  # Replace one at a time. A server is only ready once it votes again, so the store keeps its majority.
+  updateStrategy: {type: RollingUpdate}
   selector:
     matchLabels: *labels
   template:
@@ -34,6 +38,31 @@ spec:
                 topologyKey: kubernetes.io/hostname
                 labelSelector:
                   matchLabels: *labels
+      initContainers:
+        # A new volume belongs to root.
+        - name: own-data
+          image: dkronpy
+          command: [install, --directory, --owner=8946, --group=8946, --mode=0700, /var/lib/dkron]
+          securityContext:
+            runAsNonRoot: false
+            runAsUser: 0
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL], add: [CHOWN, FOWNER]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/dkron}
+        # Keeps a cluster that had an outside store from starting empty. The other servers wait for the first.
+        - name: check-volume
+          image: dkronpy
+          command: [sh, -c, "case $POD_NAME in *-0) check-volume /var/lib/dkron ;; esac"]
+          env:
+            - name: POD_NAME
+              valueFrom: {fieldRef: {fieldPath: metadata.name}}
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/dkron}
       containers:
         - name: dkron
           image: dkronpy
@@ -45,9 +74,6 @@ spec:
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - {name: DKRON_SERVER, value: "true"}
             - {name: DKRON_BOOTSTRAP_EXPECT, value: "3"}
-            - {name: DKRON_BACKEND, value: etcd}
-            # Your etcd. Separate several machines with commas.
-            - {name: DKRON_BACKEND_MACHINE, value: "etcd:2379"}
             - {name: DKRON_BIND_ADDR, value: "0.0.0.0"}
             - {name: DKRON_ADVERTISE_ADDR, value: "$(POD_IP)"}
             - {name: DKRON_HTTP_ADDR, value: "0.0.0.0:8080"}
@@ -62,7 +88,8 @@ spec:
             - {name: gossip-tcp, containerPort: 8946, protocol: TCP}
             - {name: gossip-udp, containerPort: 8946, protocol: UDP}
             - {name: rpc, containerPort: 6868}
-          # Neither probe checks the store: without it, servers still answer reads, and a restart would only end runs.
+            - {name: etcd, containerPort: 7868}
+          # No probe fails when a running server loses the store: it still answers reads, and a restart would only end runs.
           readinessProbe:
             # With DKRON_HTTP_CERT_FILE, add `scheme: HTTPS`. With DKRON_HTTP_CLIENT_CA_FILE, ask /hello on the port rpc.
             httpGet: {path: /readiness, port: http}
@@ -81,7 +108,7 @@ spec:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
           resources:
-            requests: {cpu: 250m, memory: 256Mi}
+            requests: {cpu: 250m, memory: 512Mi}
           volumeMounts:
             - {name: data, mountPath: /var/lib/dkron}
             - {name: tokens, mountPath: /etc/dkron-tokens, readOnly: true}
@@ -97,9 +124,10 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          requests: {storage: 2Gi}
+          # For etcd's file (up to etcd-quota, 4 GB), 12 snapshots and the whole history.
+          requests: {storage: 10Gi}
 ---
-# Keep most servers running while machines are drained.
+# Keep the store's majority while machines are drained.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

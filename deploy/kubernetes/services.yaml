@@ -9,7 +9,7 @@ spec:
   ports:
     - {name: http, port: 8080, targetPort: http}
 ---
-# Addresses at which nodes join, available before the servers are ready.
+# Addresses at which nodes join. They include servers that are not ready, because those wait for each other.
 apiVersion: v1
 kind: Service
 metadata:

@@ -3,8 +3,9 @@ encrypt: "" # the output of dkron keygen, the same on every node
 bind-addr: 0.0.0.0
 retry-join: [10.0.0.1, 10.0.0.2, 10.0.0.3]
 bootstrap-expect: 3
-backend: etcd
-backend-machine: ["10.0.0.1:2379", "10.0.0.2:2379", "10.0.0.3:2379"]
+# The servers keep the store themselves, and need the program etcd for that. For a store that you run:
+# backend: etcd
+# backend-machine: ["10.0.0.1:2379", "10.0.0.2:2379", "10.0.0.3:2379"]
 # The API listens on 127.0.0.1 only. To open it, create tokens:
 # http-addr: 0.0.0.0:8080
 # http-token-file: /etc/dkron/tokens

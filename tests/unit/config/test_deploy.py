@@ -12,10 +12,12 @@ from typing import Any
 import pytest
 import yaml
 
-from dkronpy.config import load
+from dkronpy.config import Backend, load
+from dkronpy.replication.files import DataDirectory
 
 ROOT = Path(__file__).parents[3]
 KEY = "AAECAwQFBgcICQoLDA0ODw=="
+OUTSIDE = "deploy/docker/outside-etcd.yml"
 UNITS = sorted((ROOT / "deploy" / "systemd").glob("*.service"))
 
 
@@ -24,26 +26,34 @@ def expanded(text: str) -> str:
     return re.sub(r"\$\{\w+:-([^}]*)\}", r"\1", text)
 
 
-def compose() -> dict[str, Any]:
-    return yaml.safe_load(expanded((ROOT / "docker-compose.yml").read_text()))
+def compose(file: str = "docker-compose.yml") -> dict[str, Any]:
+    return yaml.safe_load(expanded((ROOT / file).read_text()))
 
 
-def nodes_of_compose() -> Iterator[tuple[str, dict[str, str]]]:
-    for name, service in compose()["services"].items():
-        if "DKRON_BIND_ADDR" in (environment := service.get("environment", {})):
-            yield name, environment
+def manifest(name: str) -> dict[str, Any]:
+    """Return the `spec` of a file's first object."""
+    return next(yaml.safe_load_all((ROOT / "deploy" / "kubernetes" / f"{name}.yaml").read_text()))["spec"]
 
 
-def nodes_of_kubernetes() -> Iterator[tuple[str, dict[str, str]]]:
-    for file in ("servers", "agents"):
-        for document in yaml.safe_load_all((ROOT / "deploy" / "kubernetes" / f"{file}.yaml").read_text()):
-            if document["kind"] in ("StatefulSet", "DaemonSet"):
-                (container,) = document["spec"]["template"]["spec"]["containers"]
-                given = {variable["name"]: variable.get("value", "") for variable in container["env"]}
-                yield file, {name: value for name, value in given.items() if name.startswith("DKRON_")}
+def variables(name: str) -> dict[str, str]:
+    (container,) = manifest(name)["template"]["spec"]["containers"]
+    return {item["name"]: item.get("value", "") for item in container["env"] if item["name"].startswith("DKRON_")}
 
 
-@pytest.mark.parametrize(("name", "environment"), [*nodes_of_compose(), *nodes_of_kubernetes()])
+def nodes() -> Iterator[tuple[str, dict[str, str]]]:
+    services = compose()["services"]
+    for name, service in services.items():
+        if "environment" in service:
+            yield name, service["environment"]
+    for name, service in compose(OUTSIDE)["services"].items():
+        if name.startswith("server"):
+            yield f"outside-{name}", services[name]["environment"] | service["environment"]
+    yield "agents", variables("agents")
+    yield "servers", variables("servers")
+    yield "outside-servers", variables("servers") | variables("outside-etcd")
+
+
+@pytest.mark.parametrize(("name", "environment"), [*nodes()])
 def test_the_environment_of_a_node_is_valid(tmp_path: Path, name: str, environment: dict[str, str]) -> None:
     tokens = tmp_path / "tokens"
     tokens.write_text("write 0123456789abcdef0123 operator\n")
@@ -55,18 +65,55 @@ def test_the_environment_of_a_node_is_valid(tmp_path: Path, name: str, environme
         environment["DKRON_HTTP_TOKEN_FILE"] = str(tokens)
     loaded = load([], environment, search=[])
     assert loaded.settings.server == ("server" in name)
+    assert loaded.settings.backend is (Backend.ETCD if "outside" in name else Backend.EMBEDDED)
     assert loaded.warnings == ()
 
 
-def test_compose_has_three_etcd_three_servers_and_two_agents() -> None:
+def test_compose_has_three_servers_and_two_agents() -> None:
     services = compose()["services"]
-    assert sorted(services) == [
-        "agent-1", "agent-2", "cluster-key", "etcd-1", "etcd-2", "etcd-3", "server-1", "server-2", "server-3",
-    ]  # fmt: skip
+    assert sorted(services) == ["agent-1", "agent-2", "cluster-key", "server-1", "server-2", "server-3"]
     for name, service in services.items():
         used = {volume.partition(":")[0] for volume in service["volumes"]}
         assert used <= set(compose()["volumes"]), name
         assert set(service.get("depends_on", {})) <= set(services), name
+
+
+def test_an_outside_etcd_keeps_the_volumes_of_earlier_releases() -> None:
+    outside = compose(OUTSIDE)
+    for name in ("etcd-1", "etcd-2", "etcd-3"):
+        assert outside["services"][name]["volumes"] == [f"{name}:/etcd-data"]
+        assert name in outside["volumes"]
+    (claim,) = manifest("outside-etcd")["volumeClaimTemplates"]
+    assert (claim["metadata"], claim["spec"]["resources"]) == ({"name": "data"}, {"requests": {"storage": "2Gi"}})
+
+
+def test_servers_on_kubernetes_find_each_other_before_they_are_ready() -> None:
+    services = yaml.safe_load_all((ROOT / "deploy" / "kubernetes" / "services.yaml").read_text())
+    (joined,) = (s for s in services if s["metadata"]["name"] == variables("servers")["DKRON_RETRY_JOIN"])
+    assert joined["spec"]["publishNotReadyAddresses"]
+    assert manifest("servers")["podManagementPolicy"] == "Parallel"
+
+
+def check_volume(folder: Path) -> subprocess.CompletedProcess[str]:
+    script = ROOT / "deploy" / "docker" / "check-volume"
+    return subprocess.run([script, folder], capture_output=True, text=True, check=False)
+
+
+def test_a_volume_that_had_an_outside_store_needs_a_restore(tmp_path: Path) -> None:
+    (tmp_path / "spool").mkdir()
+    for _ in range(2):
+        done = check_volume(tmp_path)
+        assert done.returncode == 1
+        (heading,) = re.findall(r'see "(.*)" in docs/deployment.md', done.stderr)
+        assert f"# {heading}\n" in (ROOT / "docs" / "deployment.md").read_text()
+    DataDirectory(tmp_path).store.touch()
+    assert check_volume(tmp_path).returncode == 0
+
+
+def test_a_new_volume_passes_again_before_it_has_a_store(tmp_path: Path) -> None:
+    assert check_volume(tmp_path).returncode == 0
+    (tmp_path / "spool").mkdir()
+    assert check_volume(tmp_path).returncode == 0
 
 
 def test_the_file_of_the_systemd_units_is_valid(tmp_path: Path) -> None:
@@ -77,11 +124,12 @@ def test_the_file_of_the_systemd_units_is_valid(tmp_path: Path) -> None:
         given = [kind] if kind else []
         loaded = load([f"--config={file}", "--advertise-addr=10.0.0.1", *given], {}, search=[])
         assert loaded.settings.server == bool(kind)
+        assert loaded.settings.backend is Backend.EMBEDDED
 
 
 @pytest.mark.parametrize("unit", UNITS, ids=lambda unit: unit.stem)
 def test_units_restart_forever(tmp_path: Path, unit: Path) -> None:
-    """A server can't start without its store, so systemd must not give up after five attempts."""
+    """A server can't start without its outside store, so systemd must not give up after five attempts."""
     text = unit.read_text()
     assert "\nStartLimitIntervalSec=0\n" in text
     (command,) = re.findall(r"^ExecStart=/opt/dkron/bin/dkron agent (.*)$", text, re.MULTILINE)
