@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 from dkronpy.cli import joining
 from dkronpy.cli.agent_options import load_config
 from dkronpy.cli.context import CommandError, Exit
-from dkronpy.cli.output import Column, Listing, state_style
+from dkronpy.cli.output import Column, Format, Listing, state_style
 from dkronpy.cli.parser import add_command, add_group
 from dkronpy.cli.terminal import show_relative
 
@@ -79,8 +79,10 @@ def show_store(context: Context, _arguments: Namespace) -> Exit:
         context.output.line(single if store["backend"] == "embedded" else outside)
     else:
         context.output.rows(store["members"], listing, "")
-        context.output.flush()
-        context.note("The store has no majority." if tolerates < 0 else f"Servers that may fail: {tolerates}")
+        if context.output.form is Format.PRETTY:
+            context.output.line(
+                "The store has no majority." if tolerates < 0 else f"Servers that may fail: {tolerates}"
+            )
     return Exit.UNREACHABLE if tolerates is not None and tolerates < 0 else Exit.OK
 
 

@@ -159,7 +159,7 @@ class Reader:
         if any(_state(pid) in "RD" for pid in forks):
             return False  # about to become the program that a block starts in the background
         agents = {pid for pid, words in processes.items() if b"agent" in words and any(b"dkron" in it for it in words)}
-        return agents <= self._serving
+        return not any(map(_notifies, agents - self._serving))
 
     def _processes(self) -> Iterator[tuple[int, list[bytes]]]:
         """The processes that the page has started, with their arguments. Some, such as Redis, overwrite their
@@ -178,6 +178,13 @@ class Reader:
                 with suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)
             time.sleep(0.05)
+
+
+def _notifies(pid: int) -> bool:
+    """Whether an agent will say that it is ready. One that a drill has started again does not."""
+    with suppress(FileNotFoundError, ProcessLookupError):
+        return b"NOTIFY_SOCKET=" in Path(f"/proc/{pid}/environ").read_bytes()
+    return False
 
 
 def _state(pid: int) -> str:

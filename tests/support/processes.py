@@ -364,7 +364,7 @@ def runs(spool: Path) -> list[int]:
 
 def etcds(data: Path) -> list[int]:
     """Return the process ids of the etcd of the server with this data directory."""
-    pids = [pid for pid, words in read_all("environ") if b"DKRON_ETCD=1" in words]
+    pids = [pid for pid, words in read_all("environ") if b"DKRON_OWN_ETCD=1" in words]
     return [pid for pid in pids if os.path.realpath(f"/proc/{pid}/cwd") == os.path.realpath(data / "etcd")]
 
 

@@ -25,7 +25,7 @@ LOG_BYTES: Final = 5 << 20
 """The size at which the log starts anew."""
 _LITTLE_ROOM: Final = 128 << 20
 """etcd reserves two files of 64 MB for its log."""
-_MARK: Final = "DKRON_ETCD"
+_MARK: Final = "DKRON_OWN_ETCD"
 """A variable that only these processes have."""
 _INSTALL: Final = (
     f"install etcd {OLDEST} or newer (apt install etcd-server, dnf install etcd, apk add etcd), or name it with --etcd"

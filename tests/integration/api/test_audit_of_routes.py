@@ -13,6 +13,7 @@ from dkronpy.config import Scope, Token
 from dkronpy.gossip.gossip import KeyReport
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.records import Cursor
+from dkronpy.replication.files import Membership, Seat
 from dkronpy.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, job, recorded
 from tests.support.api_node import NODE, ApiNode, FakeKeyring, api_node
@@ -110,6 +111,7 @@ async def test_every_route_that_writes_leaves_an_act(tmp_path: Path) -> None:
     token = Token(Scope.WRITE, "anna", hashlib.sha256(b"write-secret").digest())
     async with api_node(tmp_path, tokens=(token,)) as node, TestClient(TestServer(node.app)) as api:
         node.now, node.cluster.keys = NOW, FakeKeyring(KeyReport(1, 1, primary={KEY["key"]: 1}))
+        node.cluster.membership = Membership(seats=(Seat(1, "gone", ""),))
         await node.write(Put(node.keys.cursor(), encode(Cursor(2 * NOW))))
         running = Execution("a", NOW, 1, NODE, State.RUNNING, decided=NOW)
         known = {"flying": running.id}

@@ -27,6 +27,7 @@ OTHERS = {
     "dkron restore": "works on a store: tests/unit/cli/test_backup.py",
     "dkron check": "speaks as Nagios' plugins do: test_check.py",
     "dkron cluster join-command": "one line: test_joining.py",
+    "dkron cluster recover": "works on a data directory: tests/cluster/failover/own_store",
     "dkron completion": "scripts: test_views.py",
     "dkron config check": "dsari's: its own tests",
     "dkron config dump": "dsari's: its own tests",
@@ -185,6 +186,17 @@ MEMBERS = [{**member, "drained": None} for member in test_formats.MEMBERS]
 MEMBERS[1]["drained"] = {"since": "2026-11-21T10:00:00Z", "by": "ops"}
 SETTINGS = {"env": {"HTTPS_PROXY": "http://proxy:3128"}, "updated_at": "2026-11-21T10:00:00Z", "updated_by": "ops"}
 PEERS = [{"node": "n1", "address": "10.0.0.1:6868", "state": "leader"}]
+KEEPER = {
+    "node": "n1",
+    "state": "leader",
+    "url": "https://10.0.0.1:7868",
+    "version": "3.4.23",
+    "size": 3_500_000,
+    "snapshot_at": "2026-11-21T11:30:00Z",
+    "problem": "",
+}
+SILENT = dict.fromkeys(KEEPER) | {"node": "n2", "state": "unavailable", "url": "", "problem": "does not answer"}
+STORE = {"backend": "embedded", "members": [KEEPER, SILENT], "tolerates": 0, "recoveries": 0}
 ROLE = {
     "name": "team-a",
     "level": "editor",
@@ -260,6 +272,8 @@ COMMANDS: dict[str, tuple[tuple[str, ...], dict[tuple[str, str], Any]]] = {
     "channel set": (("ops", "--mail", "ops@example.com"), {("PUT", "/v1/channels/ops"): CHANNEL}),
     "channel show": (("ops",), {("GET", "/v1/channels/ops"): CHANNEL}),
     "channel test": (("ops",), {("POST", "/v1/channels/ops/test"): CHANNEL}),
+    "cluster status": ((), {("GET", "/v1/store"): STORE}),
+    "cluster remove": (("n3",), {("DELETE", "/v1/nodes/n3"): {}}),
     "cluster untagged": ((), {("GET", "/v1/untagged"): {"jobs": [{"name": "backup", "obstacle": ""}]}}),
     "execution kill": (
         ("backup", ID),

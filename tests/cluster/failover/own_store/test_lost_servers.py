@@ -65,12 +65,12 @@ def test_a_dead_server_is_replaced_and_another_is_removed(three: Cluster) -> Non
     assert "nothing to recover" in s2.dkron("cluster", "recover", f"--data-dir={s2.data}", "--yes", code=1)
 
     lose(s1)
-    until(lambda: "the store lacks s1" in s2.problems(), 60, "s2 warns")
-    assert "Servers that may fail: 0" in s2.dkron("cluster", "status")
+    until(lambda: "the store lacks s1," in s2.problems() and "s3" not in s2.problems(), 60, "s2 warns")
+    assert "Servers that may fail: 0" in s2.dkron("cluster", "status", "--format=pretty")
     shutil.rmtree(s1.data)
     s1.gossip_port, s1.rpc_port, s1.etcd_port = free_port(), free_port(), free_port()
     three.start()
-    assert "Servers that may fail: 1" in s1.dkron("cluster", "status")
+    assert "Servers that may fail: 1" in s1.dkron("cluster", "status", "--format=pretty")
 
     lose(s3)
     until(lambda: status(s2, s3) == "failed", 60, "s3 counts as failed")
