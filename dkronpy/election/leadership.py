@@ -95,6 +95,7 @@ class Leadership:
         """The epoch that this server leads; 0 while it does not lead."""
         self._lease: Lease | None = None
         """The newest lease that the mirror has shown."""
+        self._began = time.monotonic()
         self._highest = 0
         """The highest epoch that this server knows of."""
         self._claiming = False
@@ -160,12 +161,15 @@ class Leadership:
         """Return the leader if it is another server and is healthy. This server then does not claim, even if elected: a
         few late messages are enough to get it elected. A leader that can't continue hands over by itself."""
         stored, lease = self._mirror.epoch, self._lease
-        if stored is None or lease is None or lease.released or lease.epoch != stored.value.epoch:
+        if stored is None:
             return None
+        if lease is None:  # a server that has just started can't have seen a renewal
+            renews = now - self._began < FRESH
+        else:
+            renews = not lease.released and lease.epoch == stored.value.epoch and self._claims.fresh(now, FRESH)
         leader = stored.value.node
         gives_way = raft.given_by == leader and self._claims.permits(raft.term)
-        healthy = self._claims.fresh(now, FRESH) and raft.hears(leader) and not gives_way
-        return leader if healthy else None
+        return leader if renews and raft.hears(leader) and not gives_way else None
 
     async def _vote(self, group: asyncio.TaskGroup, election: Election) -> None:
         while True:

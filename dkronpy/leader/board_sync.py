@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
+from typing import Final
 from urllib.parse import unquote
 
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.mirror import Change, Mirror
+from dkronpy.election.claims import Deposed
 from dkronpy.leader.commit import Resources
 from dkronpy.model.execution import parse_execution_id
 from dkronpy.model.job import Edit
@@ -14,13 +17,33 @@ from dkronpy.model.records import Cursor
 from dkronpy.planning.board import Board, Snapshot
 from dkronpy.planning.exclusions import Exclusions
 
+GAP: Final = "the watch of the store was interrupted for so long that edits are missing"
+_SLICE: Final = 250
+"""Jobs that are loaded before other tasks get a turn."""
+
 
 async def load_board(resources: Resources, epoch: int) -> Board:
-    """Load the board from the mirror. Subscribe to the mirror before anything else is awaited."""
-    edits = await unadopted_edits(resources.mirror, resources.catalog.jobs)
-    now = resources.now()
-    content = snapshot(resources.mirror, edits, now)
-    return Board(content, epoch=epoch, rng=resources.rng, now=now, notify_after=resources.notify_after)
+    """Load the board from the mirror. Subscribe to the mirror before anything else is awaited. Raises Deposed.
+
+    100,000 jobs take seconds. Other tasks get turns meanwhile: the other servers would replace a silent leader, and
+    then the next one, without end."""
+    mirror = resources.mirror
+    edits = await unadopted_edits(mirror, resources.catalog.jobs)
+    now, gaps, later = resources.now(), mirror.gaps, list[Change]()
+    content = snapshot(mirror, edits, now)
+    board = Board(content, epoch=epoch, rng=resources.rng, now=now, notify_after=resources.notify_after, in_steps=True)
+    unsubscribe = mirror.subscribe(later.extend)
+    try:
+        for number, _ in enumerate(board.loading, 1):
+            if number % _SLICE == 0:
+                await asyncio.sleep(0)
+    finally:
+        unsubscribe()
+    if mirror.gaps != gaps:
+        raise Deposed(GAP)
+    for change in later:
+        apply_change(board, change)
+    return board
 
 
 def apply_change(board: Board, change: Change) -> bool:

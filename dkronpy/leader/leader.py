@@ -11,7 +11,7 @@ import msgspec
 from dkronpy.catalog.mirror import Change, Versioned
 from dkronpy.election.claims import Deposed
 from dkronpy.election.clocks import Jumps, apart
-from dkronpy.leader.board_sync import apply_change
+from dkronpy.leader.board_sync import GAP, apply_change
 from dkronpy.leader.commit import Committer, Resources
 from dkronpy.leader.connections import ExecutorKeeper
 from dkronpy.leader.figures import FigureKeeper
@@ -296,7 +296,7 @@ class Leader:
         while True:
             await mirror_reaches(self._resources, self._committer.revision)
             if self._resources.mirror.gaps != self._gaps:
-                raise Deposed("the watch of the store was interrupted for so long that edits are missing")
+                raise Deposed(GAP)
             await asyncio.sleep(CHECK)
 
 

@@ -80,8 +80,16 @@ class Board(Definitions):
     `inbox`."""
 
     def __init__(
-        self, snapshot: Snapshot, *, epoch: int, rng: random.Random, now: int, notify_after: int = 60 * SECOND
+        self,
+        snapshot: Snapshot,
+        *,
+        epoch: int,
+        rng: random.Random,
+        now: int,
+        notify_after: int = 60 * SECOND,
+        in_steps: bool = False,
     ) -> None:
+        """With `in_steps`, the board can't be used until the caller has gone through `loading`."""
         super().__init__(snapshot.cursor, snapshot.states)
         self.inbox = Inbox()
         self.epoch = epoch
@@ -148,10 +156,12 @@ class Board(Definitions):
         """Whether the last step had no room left."""
         self.overdue_at = 0
         """When (ns) to look for overdue runs again."""
-        self._load(snapshot, now)
-        self.outbox.load(self.jobs, self.states, now)
+        self.loading = self._load(snapshot, now)
+        """Loads one job with each step."""
+        if not in_steps:
+            deque(self.loading, maxlen=0)
 
-    def _load(self, snapshot: Snapshot, now: int) -> None:
+    def _load(self, snapshot: Snapshot, now: int) -> Iterator[None]:
         by_run: dict[tuple[str, int], list[Execution]] = {}
         for execution in snapshot.executions:
             by_run.setdefault((execution.job, execution.group), []).append(execution)
@@ -166,10 +176,12 @@ class Board(Definitions):
         for name, job in snapshot.jobs.items():
             if name not in snapshot.edits:
                 self.adopt(job)
+                yield
         for name, edits in snapshot.edits.items():
             old = next((edit.job for edit in edits if edit.since == self.state(name).adopted), None)
             if old is not None:
                 self.adopt(old)
+                yield
         self.sweep(now - OLD_BACKLOG)
         for name, edits in snapshot.edits.items():
             for edit in edits:
@@ -180,6 +192,7 @@ class Board(Definitions):
         for name, state in snapshot.states.items():
             if state.purge:
                 self.purging[name] = state.purge
+        self.outbox.load(self.jobs, self.states, now)
 
     # ---- inputs
 

@@ -176,7 +176,7 @@ class Seatholder:
         answering = {member.name for member in here.members if member.stage is Stage.MEMBER}
         silent = [name for name in here.membership.voters if name not in answering]
         if rules.tolerated(len(here.membership.voters), len(silent)) >= 0:
-            return "the members of the store have no leader: check that the etcd-port of each server is open"
+            return "the members of the store have no leader: if this lasts, check that each etcd-port is open"
         return (
             f"the store has no majority without {', '.join(silent)}: start them again; if they are lost for good, run "
             "dkron cluster recover on this machine"

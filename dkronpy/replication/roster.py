@@ -92,7 +92,9 @@ class Roster:
             if seat is None:
                 return Unseated()
             if seat.voter or not request.ready:
-                return NotYet("this server's etcd has no contact with the others: check that their etcd-port is open")
+                return NotYet(
+                    "this server's etcd is still catching up: if this lasts, check that each etcd-port is open"
+                )
             if problem := await _unreachable(seat.url):
                 await client.remove(seat)
                 return Denied(f"{self._here.name} can't reach {seat.url} ({problem}): open that port between servers")

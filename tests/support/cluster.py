@@ -248,7 +248,7 @@ class Cluster:
                 self.launch(node)
         for server in self.servers:
             until(lambda node=server: self._knows_all(node), 300, f"{server.name} knows all members and a leader")
-        if self.store is None and len(self.servers) > 1:
+        if len(self.servers) > 1 and not any(option.startswith("--backend") for option in self.servers[0].options):
             self.wait_for_store()
 
     def wait_for_store(self, servers: Sequence[ClusterNode] = ()) -> None:

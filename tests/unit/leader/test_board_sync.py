@@ -8,13 +8,17 @@ import time
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress
 
+import pytest
+
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import Keys
 from dkronpy.catalog.mirror import Mirror
+from dkronpy.leader import board_sync
 from dkronpy.leader.board_sync import unadopted_edits
 from dkronpy.model.job import Edit, Job
 from dkronpy.store.contract import Page
 from tests.support.memory_store import MemoryStore
+from tests.unit.leader.test_sessions import leading
 
 KEYS = Keys("test")
 
@@ -143,3 +147,19 @@ async def test_edits_that_the_watch_missed_are_read() -> None:
         assert mirror.gaps == 1
         assert found == await stored(jobs, "a", "b")
         assert len(found["a"]) == 3
+
+
+async def test_other_tasks_go_on_while_a_board_loads_and_their_edits_reach_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(board_sync, "_SLICE", 1)
+    async with leading() as bench:
+        resources = bench.leader._resources
+        for number in range(50):
+            await edit(bench.jobs, f"job{number}")
+        await bench.eventually(lambda: len(resources.mirror.states) == 50)
+        loading = asyncio.create_task(board_sync.load_board(resources, 1))
+        await asyncio.sleep(0)
+        await edit(bench.jobs, "meanwhile")
+        assert not loading.done()
+        board = await loading
+        assert len(board.jobs) == 50
+        assert [name for name, _ in board.inbox.edits] == ["meanwhile"]
