@@ -58,8 +58,10 @@ async def test_an_unexpected_end_of_leadership_is_logged_and_the_server_leads_ag
         epochs.put_nowait(epoch.value.epoch)
         return Term(next(works))
 
+    mirror = Mirror(store, keys)
+    following = asyncio.create_task(mirror.run())
     server = Leadership(
-        "n1", store, keys, Mirror(store, keys), election=None, unable=lambda: None, begin=begin,
+        "n1", store, keys, mirror, election=None, unable=lambda: None, begin=begin,
         claims=Claims(time.monotonic(), random.Random(1)),
     )  # fmt: skip
     running = asyncio.create_task(server.run())
@@ -67,4 +69,5 @@ async def test_an_unexpected_end_of_leadership_is_logged_and_the_server_leads_ag
         assert [await epochs.get(), await epochs.get()] == [1, 2]
         server.stop()
         await running
+    following.cancel()
     assert "stepping down: leading " in caplog.text
