@@ -270,10 +270,8 @@ class Server:
         return {self._settings().node_name, *self.replication.here.membership.voters}
 
     def _unable(self) -> str | None:
-        behind = self._replicated is not None and not self._replicated.whole.is_set()
-        return (
-            self.mirror.fault or self._clocks.fault(time.monotonic()) or ("the history is behind" if behind else None)
-        )
+        replication = None if self.replication is None else self.replication.unable()
+        return self.mirror.fault or self._clocks.fault(time.monotonic()) or replication
 
     def _begin(self, epoch: Versioned[Epoch]) -> LeaderTerm:
         assert self._dialer is not None, "the server is open"

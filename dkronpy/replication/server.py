@@ -144,6 +144,13 @@ class Replication:
         history = self._neighbours.history
         return self.here.problem or (None if history is None else history.fault)
 
+    def unable(self) -> str | None:
+        """Return why this server had better not lead."""
+        if self.here.membership.stage is Stage.MEMBER and not self.here.etcd.process.running:
+            return "its etcd does not run"
+        history = self._neighbours.history
+        return None if history is None or history.whole.is_set() else "its history is behind"
+
     def warnings(self) -> list[str]:
         """Return what puts the cluster at risk."""
         here = self.here

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import random
+import re
 import signal
 import subprocess
 import time
@@ -165,13 +166,10 @@ def test_a_clock_is_ahead(make_cluster: Callable[..., Cluster], table: dict[str,
 def test_a_disk_is_full(make_cluster: Callable[..., Cluster], table: dict[str, list[Verdict]], tmp_path: Path) -> None:
     """The leader's disk. The jobs run on an agent, because a node with a full disk can't start any."""
 
-    def full_disk(cluster: Cluster, _: random.Random) -> None:
-        while (leader := cluster.wait_for_leader()) is not small:
-            leader.stop()
-            cluster.start()
+    def full_disk(_: Cluster, __: random.Random) -> None:
         with pytest.raises(OSError, match="No space"), (disk / "filler").open("wb", buffering=0) as filler:
             filler.writelines(iter(lambda: bytes(1 << 20), None))
-        until(lambda: "is full" in small.problems() or "no space" in small.problems(), 120, "the server says so")
+        until(lambda: re.search("is full|[Nn]o space", small.problems()), 120, "the server says so")
         (disk / "filler").unlink()
 
     with small_disk.mounted(tmp_path, 300) as disk:
@@ -181,6 +179,9 @@ def test_a_disk_is_full(make_cluster: Callable[..., Cluster], table: dict[str, l
         cluster.start()
         cluster.add_jobs(tags=[{"server": "false:1"}])
         for seed in REPEATS:
+            while (leader := cluster.wait_for_leader()) is not small:
+                leader.stop()
+                cluster.start()
             assert judge(cluster, table, full_disk, "leader's disk full", seed).silent_at_most(8)
         until(lambda: not small.problems(), 120, "the server is healthy again")
         cluster.clean_up()
