@@ -161,7 +161,7 @@ class Agent:
         return self._server is not None and self._server.leading()
 
     def peers(self) -> Sequence[Peer]:
-        return [] if self._server is None else self._server.peers()
+        return [] if self._server is None else self._server.candidacy.peers()
 
     def store_members(self) -> tuple[Membership, Sequence[Standing]]:
         replication = self._replication
@@ -317,7 +317,7 @@ class Agent:
         url = f"{settings.http_scheme}://{settings.http_addr}"
         log.info("dkron %s serves %s, data in %s", __version__, url, settings.data_dir)
         await self._until_stopped()
-        server.stop_leading()
+        server.candidacy.stop()
         done, _ = await asyncio.wait([leading], timeout=HANDOVER)
         if not done:
             log.warning("could not hand over the lead within %.0f s", HANDOVER)

@@ -13,6 +13,7 @@ from aiohttp import web
 
 from dkronpy.agent import drill
 from dkronpy.agent.activity_log import ActivityLog
+from dkronpy.agent.candidacy import Candidacy
 from dkronpy.agent.startup import StartError
 from dkronpy.agent.status import Faults, log_cluster
 from dkronpy.agent.stores import make_history, make_store, store_key, unopened
@@ -29,10 +30,8 @@ from dkronpy.config import Backend, JobDirRemove, Settings
 from dkronpy.dsari.job_watcher import JobWatcher
 from dkronpy.dsari.trigger_watcher import TriggerDirectory, TriggerWatcher
 from dkronpy.election import election as election_connections
-from dkronpy.election.claims import LEASE, Claims
+from dkronpy.election.claims import Claims
 from dkronpy.election.clocks import Clocks, compare, compare_once
-from dkronpy.election.election import Election, ElectionConnections, Message, peers
-from dkronpy.election.leadership import Leadership
 from dkronpy.history.contract import History, HistoryError
 from dkronpy.leader.commit import Resources
 from dkronpy.leader.notifier import FailureLog
@@ -40,7 +39,7 @@ from dkronpy.leader.term import LeaderTerm
 from dkronpy.leader.upkeep import AuditKeeper, index_outputs, output_limit, prune
 from dkronpy.metrics import Metrics
 from dkronpy.metrics.gauges import ClusterGauges, JobDirectoryGauges
-from dkronpy.model.member import Member, MemberStatus, Peer
+from dkronpy.model.member import Member
 from dkronpy.model.processors import is_known
 from dkronpy.model.records import Epoch
 from dkronpy.node.node import Node
@@ -55,7 +54,6 @@ from dkronpy.rpc.dialer import Dialer
 from dkronpy.rpc.tls import Handler
 from dkronpy.store.contract import StoreError
 from dkronpy.store.monitored import MonitoredStore
-from dkronpy.tasks import needed
 
 COMPARING = 1.0
 """Seconds that other servers have to answer a comparison of clocks before this one decides anything."""
@@ -133,13 +131,19 @@ class Server:
         )
         self._failure_log = FailureLog()
         self._rng = random.Random()
-        self._claims = Claims(time.monotonic(), self._rng)
         self._term: LeaderTerm | None = None
         self._dialer: Dialer | None = None
-        self._election: Election | None = None
-        self.leadership = self._new_leadership()
-        self._leading: asyncio.Task[None] | None = None
-        self._stopping = False
+        claims = Claims(time.monotonic(), self._rng)
+        self.candidacy = Candidacy(
+            at_start,
+            self._store,
+            self.mirror,
+            members,
+            self.replication,
+            unable=self._unable,
+            begin=self._begin,
+            claims=claims,
+        )
         self.drilled: drill.Drilled
 
     async def open(self, stack: AsyncExitStack, dialer: Dialer, faults: Callable[[], Faults]) -> None:
@@ -179,18 +183,13 @@ class Server:
             return outside if self.replication is None else await self.replication.reply(request)
 
         return {
-            election_connections.PATH: election_connections.handler(settings.node_name, keys, self._received),
+            election_connections.PATH: election_connections.handler(settings.node_name, keys, self.candidacy.received),
             drill.PATH: self.drilled.handler(),
             survey.PATH: survey.handler(settings.node_name, keys, reply),
             **({} if self._replicated is None else {replicated.PATH: self._replicated.handler()}),
         }
 
     # ---- the store
-
-    @property
-    def shared(self) -> bool:
-        """Whether other servers may use this one's store."""
-        return self.replication is None or not self.replication.alone
 
     def _is_used(self) -> bool:
         """Whether the store may have anything that users have put there."""
@@ -202,8 +201,11 @@ class Server:
         assert self.replication is not None, "only an embedded store moves"
         self._store.max_parts = self.replication.here.store.max_parts
         self._own_key = store_key(self._settings().data_dir, create=False)  # a server that joins gets the others'
-        if self._leading is not None:
-            self._leading.cancel()
+        self.candidacy.restart()
+
+    def _sealing_keys(self) -> Sequence[bytes]:
+        """Return the keys that all servers have."""
+        return self._rpc_keys() or (() if self.replication is None else self._own_key)
 
     def _members(self) -> Sequence[Member]:
         """Return the nodes that may get runs from this server."""
@@ -212,62 +214,9 @@ class Server:
     # ---- leading
 
     async def lead(self) -> None:
-        """Take part in leading until `stop_leading`. That begins anew whenever the store has moved."""
+        """Take part in leading until the candidacy is stopped."""
         assert self._dialer is not None, "the server is open"
-        settings = self._settings()
-        while not self._stopping:
-            self._election = None
-            if self.shared:
-                connections = ElectionConnections(
-                    self._dialer,
-                    settings.node_name,
-                    self._rpc_keys,
-                    lambda peer, up: self.leadership.connection_changed(peer, up),
-                )
-                voters = self._voters()
-                expect = settings.bootstrap_expect if voters is None else len(voters)
-                self._election = Election(settings.node_name, connections, self._servers, expect)
-            self.leadership = self._new_leadership()
-            async with asyncio.TaskGroup() as group:
-                self._leading = needed(group, self.leadership.run(), "leadership", asked=lambda: self._stopping)
-
-    def stop_leading(self) -> None:
-        """Stop deciding and hand over. `lead` then returns."""
-        self._stopping = True
-        self.leadership.stop()
-
-    def _new_leadership(self) -> Leadership:
-        return Leadership(
-            self._settings().node_name,
-            self._store,
-            self._keys,
-            self.mirror,
-            election=self._election,
-            unable=self._unable,
-            begin=self._begin,
-            claims=self._claims,
-        )
-
-    def _sealing_keys(self) -> Sequence[bytes]:
-        """Return the keys that all servers have."""
-        return self._rpc_keys() or (() if self.replication is None else self._own_key)
-
-    def _received(self, peer: str, message: Message) -> None:
-        """Handle another server's message about the election."""
-        if self._election is not None:
-            self._election.received(peer, message)
-
-    def _servers(self) -> list[Member]:
-        """Return the servers that take part in elections, including failed ones, which may come back."""
-        here, voters = (MemberStatus.ALIVE, MemberStatus.FAILED), self._voters()
-        servers = [m for m in self._known() if m.tags.get("server") == "true" and m.status in here]
-        return servers if voters is None else [server for server in servers if server.name in voters]
-
-    def _voters(self) -> set[str] | None:
-        """Return the servers that share this one's embedded store, with itself; None with an outside store."""
-        if self.replication is None:
-            return None
-        return {self._settings().node_name, *self.replication.here.membership.voters}
+        await self.candidacy.run(self._dialer, self._rpc_keys)
 
     def _unable(self) -> str | None:
         replication = None if self.replication is None else self.replication.unable()
@@ -290,7 +239,7 @@ class Server:
             lost_after=self._settings().lost_after,
             notify_after=self._settings().notify_after,
             send=self._messenger.attempt,
-            holds_lease=lambda: self.leadership.holds_lease,
+            holds_lease=lambda: self.candidacy.leadership.holds_lease,
             compare_clock=self._check_clock,
         )
         self._term = LeaderTerm(resources, epoch, self._node, self._dialer, self._rpc_keys, self._changed)
@@ -303,31 +252,20 @@ class Server:
 
     def leader(self) -> str | None:
         """Return the name of the leader, as far as this server knows."""
-        here, epoch = self._settings().node_name, self.mirror.epoch
-        if self.leading():
-            return here
-        fresh = self.shared and self._claims.fresh(time.monotonic(), LEASE)
-        return epoch.value.node if epoch is not None and fresh and epoch.value.node != here else None
+        return self._settings().node_name if self.leading() else self.candidacy.other_leader()
 
     def leading(self) -> bool:
         """Whether this server leads and is ready to decide."""
-        return self.leadership.epoch > 0 and self._term is not None and self._term.leader is not None
-
-    def peers(self) -> list[Peer]:
-        """Return the servers that take part in elections, as this one sees them."""
-        if self._election is not None:
-            return self._election.peers()
-        name = self._settings().node_name
-        return peers(self._servers(), {name}, name)
+        return self.candidacy.leadership.epoch > 0 and self._term is not None and self._term.leader is not None
 
     def faults(self) -> Faults:
         """Return what is wrong with this server, by part."""
-        lead = None if self._election is None else self._election.fault
+        lead = self.candidacy.fault
         if lead is None and self.leader() is None:
             lead = "no server leads: no run starts"
         store = (self.replication and self.replication.fault()) or self.mirror.fault
         alone = {"store": store, "clock": self._clocks.fault(time.monotonic()), "lead": lead}
-        leader = self._term.faults if self.leadership.epoch and self._term is not None else ()
+        leader = self._term.faults if self.candidacy.leadership.epoch and self._term is not None else ()
         return {"leader": leader} | {part: [fault] for part, fault in alone.items() if fault is not None}
 
     def api(
@@ -428,7 +366,12 @@ class Server:
         assert self._dialer is not None, "the server is open"
         if fresh or not self._clocks.known(time.monotonic()):
             await compare_once(
-                self._dialer, self._settings().node_name, self._rpc_keys, self._servers, self._clocks, COMPARING
+                self._dialer,
+                self._settings().node_name,
+                self._rpc_keys,
+                self.candidacy.servers,
+                self._clocks,
+                COMPARING,
             )
         return self._clocks.fault(time.monotonic())
 
@@ -436,7 +379,7 @@ class Server:
         """Compare this server's clock with the others' until cancelled."""
         assert self._dialer is not None, "the server is open"
         name, report = self._settings().node_name, self._metrics.clock_offset.set
-        await compare(self._dialer, name, self._rpc_keys, self._servers, self._clocks, report)
+        await compare(self._dialer, name, self._rpc_keys, self.candidacy.servers, self._clocks, report)
 
     async def _prune(self) -> None:
         """Delete what retention no longer keeps while this server leads, until cancelled."""

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import time
 from collections.abc import Callable, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
@@ -27,22 +26,20 @@ from dkronpy.model.member import Member
 from dkronpy.replication import control, rules
 from dkronpy.replication.files import Membership, ReplicationError, Stage, new_id
 from dkronpy.replication.history.history import ReplicatedHistory
+from dkronpy.replication.joining import find_seat, objection
 from dkronpy.replication.member import Seatholder
 from dkronpy.replication.roster import Roster
-from dkronpy.replication.situation import HURRY, TICK, Situation, common_settings
+from dkronpy.replication.situation import TICK, Situation
 from dkronpy.replication.snapshots import recovered_store
 from dkronpy.replication.store import first_revision
-from dkronpy.replication.survey import AskSeat, CheckSeat, Denied, Look, NotYet, Reply, Request, Seated, Stands
+from dkronpy.replication.survey import AskSeat, CheckSeat, Denied, Look, NotYet, Reply, Request, Stands
 from dkronpy.rpc.dialer import Dialer
-from dkronpy.runner.spool import replace_file
 from dkronpy.store.contract import Store, StoreError
 from dkronpy.store.embedded.store import SqliteStore
 from dkronpy.tasks import needed
 
 log = logging.getLogger(__name__)
 
-FIRST_JOIN: Final = 3.0
-"""Seconds that a new server waits for its first attempt to join before it makes a store of its own."""
 STEPPING_OUT: Final = 5.0
 """Seconds that a server has to give up its seat when it stops."""
 
@@ -171,8 +168,11 @@ class Replication:
         here = self.here
         if isinstance(request, Look):
             return Stands(here.me)
-        if isinstance(request, AskSeat) and (objection := self._objection(request)) is not None:
-            return objection
+        if isinstance(request, AskSeat):
+            if (reply := objection(here, request)) is not None:
+                return reply
+            if self.alone:
+                return self._ask_to_grow()
         if here.membership.stage is not Stage.MEMBER or not here.quorum:
             return NotYet(f"{here.name}: {here.problem or 'its etcd is starting'}")
         try:
@@ -182,17 +182,8 @@ class Replication:
         except (StoreError, OSError) as error:
             return NotYet(f"{here.name}: {error}")
 
-    def _objection(self, request: AskSeat) -> Reply | None:
+    def _ask_to_grow(self) -> Reply:
         here = self.here
-        for key, value in common_settings(here.settings).items():
-            if request.settings.get(key) != value:
-                return Denied(
-                    f"its {key} is {request.settings.get(key)}, but that of {here.name} is {value}: set --{key}"
-                )
-        if here.survey.alive().get(request.name) != request.rpc_addr:
-            return NotYet(f"{here.name} knows no server {request.name} at {request.rpc_addr} yet")
-        if not self.alone:
-            return None
         if failure := self._growth_failed:
             self._growth_failed = ""
             return Denied(f"{here.name} can't share its store: {failure}")
@@ -259,25 +250,8 @@ class Replication:
     # ---- new
 
     async def _find_store(self) -> None:
-        here, patient = self.here, time.monotonic() + FIRST_JOIN
-        while True:
-            rejection = self._neighbours.rejection()
-            others = await here.roll_call()
-            host = rules.host_of(here.me, others)
-            if host is not None:
-                problem = await self._join(host)
-            elif rejection and not here.survey.alive():
-                raise ReplicationError(f"this server can't join: {rejection}; check the address and --encrypt")
-            elif rejection is None and time.monotonic() < patient:
-                problem = "looks for other servers"
-            elif (
-                problem := rules.why_wait(here.me, others, here.survey.silent, here.settings.bootstrap_expect)
-            ) is None:
-                await self._found()
-            if problem is None:
-                return
-            here.report(problem)
-            await here.pause(HURRY if host is not None or time.monotonic() < patient else TICK / 2)
+        if not await find_seat(self.here, self._neighbours.rejection):
+            await self._found()
 
     async def _found(self) -> None:
         """Make the first store of a cluster."""
@@ -286,30 +260,6 @@ class Replication:
         store = await self._opened_file()
         here.membership = Membership(Stage.ALONE)  # the file says so
         self._use(store)
-
-    async def _join(self, host: rules.Standing) -> str | None:
-        """Ask for a seat. Return why there is none yet, or None."""
-        here, settings = self.here, self.here.settings
-        if host.stage is Stage.OUTSIDE:
-            raise ReplicationError(rules.two_stores(host))
-        program = await here.etcd.program(Membership())
-        await here.etcd.prepare()
-        request = AskSeat(
-            here.name, here.etcd.url, settings.advertise_rpc_addr, program.version, common_settings(settings)
-        )
-        match await here.survey.ask(host.name, request):
-            case Seated(membership, store_key):
-                if store_key:
-                    replace_file(here.directory.store_key, store_key)
-                here.directory.set_etcd_data_aside()
-                here.record(membership)
-                here.snapshot = 0
-                log.info("joining the store of %s", host.name)
-                return None
-            case Denied(reason):
-                raise ReplicationError(f"this server can't join: {reason}")
-            case reply:
-                return reply.reason if isinstance(reply, NotYet) else f"{host.name} gives no seat"
 
     # ---- alone
 
