@@ -368,6 +368,21 @@ paths:
 
   /v1/nodes/{node}:
     parameters: [{$ref: "#/components/parameters/Node"}]
+    delete:
+      tags: [cluster]
+      operationId: removeNode
+      x-needs: admin
+      summary: Remove a node that is gone for good. It counts as left, and a server loses its seat in an embedded store.
+      responses:
+        "204":
+          description: The node is removed.
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
     get:
       tags: [cluster]
       operationId: node
@@ -435,24 +450,6 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
         "421": {$ref: "#/components/responses/Misdirected"}
-
-  /v1/nodes/{node}:
-    parameters: [{$ref: "#/components/parameters/Node"}]
-    delete:
-      tags: [cluster]
-      operationId: removeNode
-      x-needs: admin
-      summary: Remove a node that is gone for good. It counts as left, and a server loses its seat in an embedded store.
-      responses:
-        "204":
-          description: The node is removed.
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "404": {$ref: "#/components/responses/NotFound"}
-        "405": {$ref: "#/components/responses/MethodNotAllowed"}
-        "409": {$ref: "#/components/responses/Conflict"}
-        "421": {$ref: "#/components/responses/Misdirected"}
-        "503": {$ref: "#/components/responses/Unavailable"}
 
   /v1/nodes/{node}/drain:
     parameters: [{$ref: "#/components/parameters/Node"}]

@@ -120,17 +120,14 @@ def _nothing(_: bytes, __: Welcome) -> bytes:
     return b""
 
 
-@pytest.mark.usefixtures("_alone")
-def test_servers_with_embedded_stores_do_not_form_a_cluster(tmp_path: Path) -> None:
-    first, second = (ClusterNode(tmp_path, name, []) for name in ("s1", "s2"))
+def test_a_server_without_the_outside_store_does_not_join(make_cluster: Callable[..., Cluster], tmp_path: Path) -> None:
+    cluster, second = make_cluster(servers=1), ClusterNode(tmp_path, "s2", [])
+    (first,) = cluster.servers
+    cluster.start()
     try:
-        first.start([])
-        until(first.leads, 60, "the first server is up")
         second.start([first.gossip_addr])
         assert second.wait(60) == 1
-        assert "--backend etcd" in second.logged()
-        assert "without --server" in second.logged()
+        assert "s1 is also a server, but uses another --backend" in second.logged()
         until(first.leads, 60, "the first server continues")
     finally:
-        first.clean_up()
         second.clean_up()

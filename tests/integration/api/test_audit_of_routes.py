@@ -124,7 +124,7 @@ async def test_every_route_that_writes_leaves_an_act(tmp_path: Path) -> None:
             before = set(node.mirror.activity)
             headers = {} if operation == "useLink" else {"Authorization": "Bearer write-secret"}
             async with api.request(method, path.format(**known), json=body, headers=headers) as response:
-                answer = await response.json()
+                answer = None if response.status == 204 else await response.json()
                 assert response.status < 300, (operation, answer)
             if isinstance(answer, dict):
                 known |= {**answer, **(answer.get("run") or {})}

@@ -728,7 +728,7 @@ def test_changes(tmp_path):
     new = settings("--tag=a=b", "--log-level=debug", "--rpc-port=1", "--bind-addr=127.0.0.2")
     assert changes(old, new) == (
         {"tags", "log-level", "http-token-file"},
-        {"rpc-port", "advertise-rpc-port", "bind-addr", "advertise-addr"},
+        {"rpc-port", "advertise-rpc-port", "etcd-port", "bind-addr", "advertise-addr"},
     )
 
 
@@ -867,7 +867,7 @@ def test_templates_are_checked():
 def test_reports_change_at_run_time():
     old = settings("--rpc-port=1")
     new = settings("--rpc-port=2", "--mail-host=h", "--webhook-headers=a:b")
-    assert changes(old, new) == ({"mail-host", "webhook-headers"}, {"rpc-port", "advertise-rpc-port"})
+    assert changes(old, new) == ({"mail-host", "webhook-headers"}, {"rpc-port", "advertise-rpc-port", "etcd-port"})
     found = reloaded(old, new)
     assert (found.rpc_port, found.mail_host, found.webhook_headers) == (1, "h", (("a", "b"),))
 
