@@ -10,6 +10,7 @@ import re
 import shutil
 import signal
 import subprocess
+import threading
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -48,7 +49,7 @@ def find_program(name: str) -> EtcdProgram:
     try:
         status = os.stat(path)
         version = _version(path, status.st_ino, status.st_mtime_ns)
-    except (OSError, ValueError, subprocess.SubprocessError) as error:
+    except (OSError, ValueError) as error:
         raise ReplicationError(f"{path} does not work ({error}): {_INSTALL}") from error
     if minor(version) < minor(OLDEST):
         raise ReplicationError(f"{path} is version {version}: {_INSTALL}")
@@ -56,8 +57,13 @@ def find_program(name: str) -> EtcdProgram:
 
 
 @functools.lru_cache(maxsize=4)
-def _version(path: str, *_: int) -> str:
-    said = subprocess.run([path, "--version"], env=_inherited(), capture_output=True, timeout=30, check=True).stdout
+def _version(path: str, *_changes: int) -> str:
+    command, nothing = [path, "--version"], subprocess.DEVNULL
+    with subprocess.Popen(command, env=_inherited(), stdin=nothing, stdout=subprocess.PIPE, stderr=nothing) as process:
+        limit = threading.Timer(30, process.kill)  # Popen's own limit polls with sleeps, which fail under libfaketime
+        limit.start()
+        said, _ = process.communicate()
+        limit.cancel()
     match = re.search(rb"etcd Version: (\d+\.\d+\S*)", said)
     if match is None:
         raise ValueError("it does not say which version of etcd it is")
