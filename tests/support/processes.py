@@ -364,8 +364,12 @@ def runs(spool: Path) -> list[int]:
 
 def etcds(data: Path) -> list[int]:
     """Return the process ids of the etcd of the server with this data directory."""
-    pids = [pid for pid, words in read_all("environ") if b"DKRON_OWN_ETCD=1" in words]
-    return [pid for pid in pids if os.path.realpath(f"/proc/{pid}/cwd") == os.path.realpath(data / "etcd")]
+    pids = []
+    for pid, words in read_all("environ"):
+        with suppress(FileNotFoundError, ProcessLookupError, PermissionError):  # it has just ended
+            if b"DKRON_OWN_ETCD=1" in words and os.readlink(f"/proc/{pid}/cwd") == os.path.realpath(data / "etcd"):
+                pids.append(pid)
+    return pids
 
 
 def sweep(spool: Path) -> None:

@@ -106,7 +106,7 @@ def pytest_runtest_makereport(
     report = yield
     if call.when == "call":
         item.stash[_FAILED] = report.failed
-    if report.failed:
+    if report.failed and call.when != "teardown":  # the logs may be deleted by then
         shared = [value for value in getattr(item, "funcargs", {}).values() if isinstance(value, Cluster)]
         for cluster in [*shared, *item.stash.get(_MADE, [])]:
             report.sections += [(f"the log of {node.name}", node.logged()[-6000:]) for node in cluster.nodes]
