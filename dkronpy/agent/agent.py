@@ -54,8 +54,8 @@ HANDOVER = 5.0
 LEAVING = 3.0
 """Seconds to tell the other members that this node is leaving."""
 WAITING = 10.0
-"""Seconds after which a server that waits for others counts as started. Whoever starts them one after the other would
-wait for ever."""
+"""Seconds after which a server that waits for others counts as started. Otherwise, a script that starts them one after
+another would hang."""
 
 
 def run(loaded: Loaded, *, reload: Callable[[], Loaded], hung_up: Callable[[], bool]) -> int:

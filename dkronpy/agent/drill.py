@@ -27,7 +27,7 @@ from dkronpy.model.order import Order
 from dkronpy.model.times import parse_rfc3339
 from dkronpy.model.units import SECOND
 from dkronpy.node.limits import Limits, refusal
-from dkronpy.rpc.channel import MAX_FRAME, ChannelError, Keys, answer, converse, greet
+from dkronpy.rpc.channel import MAX_FRAME, ChannelError, Keys, answer, converse
 from dkronpy.rpc.dialer import Dialer
 from dkronpy.rpc.tls import Handler, websocket_handler
 from dkronpy.runner.directories import Directories
@@ -110,25 +110,23 @@ class Drilled:
         if server.name == self._name:
             return self._handle(strike)
         address = server.tags["rpc_addr"]
-        conditions: list[Condition] = []
         try:
-            async with asyncio.timeout(WITHIN), self._dialer.connect(address, PATH, longest=MAX_FRAME) as socket:
-                channel = await greet(socket, KIND, self._name, self._keys, Condition)
-                if channel.peer != server.name:
-                    raise ChannelError(f"{address} is {channel.peer}")
-
-                def hear(condition: Condition) -> None:
-                    conditions.append(condition)
-                    channel.close()
-
-                channel.send(strike)
-                await converse(channel, hear)
+            async with asyncio.timeout(WITHIN):
+                return await self._dialer.ask(
+                    server.name,
+                    address,
+                    PATH,
+                    strike,
+                    kind=KIND,
+                    node=self._name,
+                    keys=self._keys,
+                    reply=Condition,
+                    longest=MAX_FRAME,
+                )
         except (ChannelError, ClientError, OSError) as error:
-            if not conditions:
-                old = getattr(error, "status", None) == 404
-                reason = "its release has no drills" if old else str(error) or f"no answer within {WITHIN:.0f} s"
-                raise ConnectionError(reason) from error
-        return conditions[0]
+            old = getattr(error, "status", None) == 404
+            reason = "its release has no drills" if old else str(error) or f"no answer within {WITHIN:.0f} s"
+            raise ConnectionError(reason) from error
 
     def handler(self) -> Handler:
         """Return the handler of `PATH`."""

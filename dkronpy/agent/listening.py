@@ -11,10 +11,11 @@ from typing import Any, Final
 from aiohttp import web
 from aiohttp.http_exceptions import HttpProcessingError
 
-from dkronpy.agent.startup import StartError, family
+from dkronpy.agent.startup import StartError
 from dkronpy.api.auth import HttpsFiles
 from dkronpy.api.auth import Tls as ApiTls
 from dkronpy.config import Settings
+from dkronpy.config.addresses import family
 from dkronpy.metrics.gauges import CertificateGauge
 from dkronpy.rpc import tls
 from dkronpy.rpc.tls import Tls as RpcTls

@@ -13,6 +13,7 @@ from typing import IO, Protocol
 
 from dkronpy import __version__
 from dkronpy.config import Settings
+from dkronpy.config.addresses import family
 from dkronpy.gossip.profile import pauses
 from dkronpy.gossip.serf.members import TagsError, encode_tags
 from dkronpy.metrics.statsd import Statsd
@@ -55,11 +56,6 @@ def lock(data_dir: Path) -> IO[str]:
     file.write(f"process {os.getpid()}")
     file.flush()
     return file
-
-
-def family(host: str) -> socket.AddressFamily:
-    """Return the address family of a host to listen on."""
-    return socket.AF_INET6 if ":" in host else socket.AF_INET
 
 
 def check_port(host: str, port: int, what: str) -> None:

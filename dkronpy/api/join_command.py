@@ -14,6 +14,7 @@ from typing import Any, Final
 import msgspec
 
 from dkronpy.config import Address, Backend, Settings
+from dkronpy.config.addresses import family
 from dkronpy.config.keys import Key, ValueKind
 from dkronpy.config.settings import GOSSIP_PORT, HTTP_PORT, KEYS, RPC_PORT, etcd_port_for
 from dkronpy.model.member import Member
@@ -234,10 +235,9 @@ def _beside(settings: Settings, nodes: Sequence[Member], *, agent: bool) -> list
 
 def _is_free(address: Address) -> bool:
     """Whether a node could listen there, by TCP and UDP."""
-    family = socket.AF_INET6 if ":" in address.host else socket.AF_INET
     try:
         for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
-            with socket.socket(family, kind) as probe:
+            with socket.socket(family(address.host), kind) as probe:
                 probe.bind((address.host, address.port))
     except (OSError, OverflowError):
         return False

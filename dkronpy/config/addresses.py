@@ -52,6 +52,11 @@ class Address:
         return ip is not None and ip.is_unspecified
 
 
+def family(host: str) -> socket.AddressFamily:
+    """Return the address family of a host to listen on."""
+    return socket.AF_INET6 if ":" in host else socket.AF_INET
+
+
 def parse_address(text: str, default_port: int) -> Address:
     """Parse an address; a missing host means all IPv4 interfaces.
 

@@ -124,8 +124,7 @@ class Gossip:
         self._saving = asyncio.Lock()
         """Held while the members' file is written or deleted."""
         self.rejection: str | None = None
-        """None before the first `join` has ended. Then why a node has rejected this one, if none has accepted it; or
-        else empty."""
+        """Why the last `join` failed, if a node rejected this one; otherwise empty. None until a `join` has ended."""
         self._rejection = ""
 
     # ---- life

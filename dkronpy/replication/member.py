@@ -27,9 +27,9 @@ ROLL_CALL: Final = 3.0
 ELECTING: Final = 3.0
 """Seconds without a majority after which etcd is not just electing a leader."""
 TRIES: Final = 3
-"""How often the etcd of a server that joins may end."""
+"""How many times a joining server's etcd may crash."""
 _URGENT: Final = 10.0
-"""Seconds for which a server without its store looks more often."""
+"""Seconds for which a server that has lost its store checks more often."""
 _LONGEST_PAUSE: Final = 10.0
 """Seconds between starts of an etcd that keeps ending."""
 
@@ -135,7 +135,7 @@ class Seatholder:
         """Find out why, and mend what can be mended. Return why this server has to join anew, if it has to."""
         here = self._here
         if self._joining and self._crashes >= TRIES:
-            raise ReplicationError(f"this server can't join: {self._down}; check that the etcd-port of each is open")
+            raise ReplicationError(f"this server can't join: {self._down}; check that each server's etcd-port is open")
         if not (self._joining or here.directory.has_etcd_data()):
             return "the data of this server's etcd is gone"
         problem = self._no_majority()

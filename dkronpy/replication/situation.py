@@ -24,7 +24,7 @@ from dkronpy.rpc.channel import Keys
 log = logging.getLogger(__name__)
 
 TICK: Final = 1.0
-"""Seconds between two looks at etcd and the other servers."""
+"""Seconds between checks of etcd and the other servers."""
 HURRY: Final = 0.1
 """The same while a server joins."""
 PATIENCE: Final = 60.0
@@ -125,7 +125,7 @@ class Situation:
             self.membership = membership
 
     def report(self, problem: str) -> None:
-        """Say why this server can't use its store; "" if it can. Brief problems are not logged."""
+        """Record why this server can't use its store; "" if it can. Brief problems are not logged."""
         now = time.monotonic()
         if problem != self.problem:
             self.problem, self._problem_since = problem, now
@@ -137,7 +137,7 @@ class Situation:
             self._logged = problem
 
     def warn(self, subject: str, warning: str) -> None:
-        """Say what is wrong with something; "" if nothing is."""
+        """Record a warning about a subject; "" clears it."""
         if warning and warning != self.warnings.get(subject):
             log.warning("%s", warning)
         self.warnings[subject] = warning

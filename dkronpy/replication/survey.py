@@ -5,8 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from contextlib import aclosing
-from typing import Any, Final, TypeVar
+from typing import Final
 
 import msgspec
 from aiohttp import ClientError, WSServerHandshakeError, web
@@ -14,7 +13,7 @@ from aiohttp import ClientError, WSServerHandshakeError, web
 from dkronpy.model.member import Member
 from dkronpy.replication.files import Membership, Stage
 from dkronpy.replication.rules import Standing
-from dkronpy.rpc.channel import Channel, ChannelError, Keys, answer, greet
+from dkronpy.rpc.channel import Channel, ChannelError, Keys, answer, one_by_one
 from dkronpy.rpc.dialer import Dialer
 from dkronpy.rpc.tls import Handler, websocket_handler
 
@@ -24,11 +23,9 @@ PATH: Final = "/lanes/store"
 KIND: Final = "store"
 MAX_FRAME: Final = 1 << 20
 LOOKING: Final = 2.0
-"""Seconds that a server has to say how it stands."""
+"""Seconds that a server has to report its standing."""
 CHANGING: Final = 20.0
 """Seconds that it has to change etcd's members."""
-
-T = TypeVar("T")
 
 # ---- The messages.
 
@@ -106,7 +103,7 @@ class Survey:
         return {server.name: server.tags["rpc_addr"] for server in servers if server.name != self._name}
 
     async def look(self, remembered: Mapping[str, str] | None = None) -> list[Standing]:
-        """Ask all servers that are alive how they stand, and those at the `remembered` addresses. Return `others`."""
+        """Ask all servers that are alive for their standing, and those at `remembered` addresses. Return `others`."""
         alive = self.alive()
         asked = {**(remembered or {}), **alive}
         self.addresses |= asked
@@ -119,12 +116,18 @@ class Survey:
         """Return a server's reply; `NotYet` if there is none."""
         address = self.addresses[name]
         try:
-            async with asyncio.timeout(seconds), self.dialer.connect(address, PATH, longest=MAX_FRAME) as socket:
-                channel: Channel[Reply] = await greet(socket, KIND, self._name, self._keys, Reply)
-                if channel.peer != name:
-                    raise ChannelError(f"{address} is {channel.peer}")
-                channel.send(request)
-                return await _while_sending(channel, _next_message(channel))
+            async with asyncio.timeout(seconds):
+                return await self.dialer.ask(
+                    name,
+                    address,
+                    PATH,
+                    request,
+                    kind=KIND,
+                    node=self._name,
+                    keys=self._keys,
+                    reply=Reply,
+                    longest=MAX_FRAME,
+                )
         except (ChannelError, ClientError, OSError) as error:
             unknown_path = isinstance(error, WSServerHandshakeError) and error.status == 404
             if unknown_path and self.alive().get(name) == address:  # an older release, not an agent at its old address
@@ -135,32 +138,13 @@ class Survey:
 def handler(name: str, keys: Keys, reply: Callable[[Request], Awaitable[Reply]]) -> Handler:
     """Return the handler of `PATH`."""
 
-    async def converse(channel: Channel[Request]) -> None:
-        while True:  # until the other server hangs up
-            channel.send(await reply(await _next_message(channel)))
-
     async def serve(socket: web.WebSocketResponse) -> None:
         try:
             channel: Channel[Request] = await answer(socket, KIND, name, keys, Request)
-            await _while_sending(channel, converse(channel))
+            async with one_by_one(channel) as requests:
+                async for request in requests:
+                    channel.send(await reply(request))
         except (ChannelError, OSError) as error:
             log.debug("a connection about the store has ended: %s", error)
 
     return websocket_handler(serve, max_msg_size=MAX_FRAME)
-
-
-async def _next_message(channel: Channel[T]) -> T:
-    async with aclosing(channel.receive()) as frames:
-        while not (messages := await anext(frames)):
-            pass
-        return messages[0]
-
-
-async def _while_sending(channel: Channel[Any], work: Awaitable[T]) -> T:
-    """Do the work while the channel sends. If sending fails, the socket closes, which the work notices."""
-    sending = asyncio.create_task(channel.write())
-    try:
-        return await work
-    finally:
-        sending.cancel()
-        await asyncio.gather(sending, return_exceptions=True)

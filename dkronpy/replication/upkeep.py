@@ -21,7 +21,7 @@ from dkronpy.tasks import needed
 log = logging.getLogger(__name__)
 
 KEPT: Final = 60.0
-"""etcd keeps the changes of at least so many seconds, and at most twice as many. Watches resume from them."""
+"""etcd keeps the changes of at least this many seconds, and at most twice as many. Watches resume from them."""
 KEPT_CROWDED: Final = 5.0
 """The same when it runs short of space."""
 SNAPSHOTS: Final = 3600 * SECOND

@@ -8,6 +8,7 @@ import hmac
 import os
 import time
 from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import aclosing, asynccontextmanager
 from typing import Any, Generic, TypeVar
 
 import msgspec
@@ -281,6 +282,25 @@ async def converse(channel: Channel[In], handle: Callable[[In], None], *, gather
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
+
+
+@asynccontextmanager
+async def one_by_one(channel: Channel[In]) -> AsyncGenerator[AsyncGenerator[In]]:
+    """Yield the peer's messages, to be read one at a time, and send queued ones during the block. Reading raises
+    ChannelError, also if sending has failed."""
+
+    async def read() -> AsyncGenerator[In]:
+        async for messages in channel.receive():
+            for message in messages:
+                yield message
+
+    writing = asyncio.create_task(channel.write())
+    try:
+        async with aclosing(read()) as messages:
+            yield messages
+    finally:
+        writing.cancel()
+        await asyncio.gather(writing, return_exceptions=True)
 
 
 async def greet(socket: ClientWebSocketResponse, kind: str, node: str, keys: Keys, message: Any) -> Channel[Any]:

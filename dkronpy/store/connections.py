@@ -221,7 +221,7 @@ LEADS: Final = 15.0
 """Seconds after a renewal for which a server counts as the leader."""
 
 
-class Turns:
+class WriteTurns:
     """One server's pauses. Those of the leader are shorter, so it gets every other turn at least."""
 
     def __init__(self) -> None:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 from urllib.parse import urlsplit
 
 from dkronpy.config import Address, Profile, Settings
+from dkronpy.config.addresses import family
 from dkronpy.replication.etcd import certificates
 from dkronpy.replication.etcd.process import EtcdProcess, EtcdProgram, find_program
 from dkronpy.replication.files import SOCKET, DataDirectory, Membership, ReplicationError, Seat
@@ -35,7 +36,7 @@ _COMMON: Final = {
     "ETCD_LOG_LEVEL": "warn",
     "ETCD_PRE_VOTE": "true",  # a member that comes back does not depose the leader
     "ETCD_STRICT_RECONFIG_CHECK": "false",  # it would reject a replacement while another member is dead
-    "ETCD_SNAPSHOT_COUNT": "2000",  # so many commits stay in memory
+    "ETCD_SNAPSHOT_COUNT": "2000",  # this many commits stay in memory
     "ETCD_MAX_WALS": "2",
 }
 
@@ -72,8 +73,7 @@ class LocalEtcd:
         if not self.process.running:
             address = await self._listening()
             try:
-                family = socket.AF_INET6 if ":" in address.host else socket.AF_INET
-                socket.create_server((address.host, address.port), family=family).close()
+                socket.create_server((address.host, address.port), family=family(address.host)).close()
             except OSError as error:
                 raise ReplicationError(
                     f"etcd can't listen on {address}: {error.strerror}; choose another port with --etcd-port"

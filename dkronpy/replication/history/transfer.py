@@ -7,7 +7,7 @@ import logging
 import os
 import shutil
 from collections.abc import AsyncGenerator, Awaitable, Callable
-from contextlib import aclosing, asynccontextmanager
+from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any, BinaryIO, Final, TypeVar
 
@@ -16,7 +16,7 @@ from aiohttp import ClientError, web
 
 from dkronpy.history.contract import HistoryError
 from dkronpy.replication.history.file import ReplicaFile
-from dkronpy.rpc.channel import MAX_FRAME, Channel, ChannelError, Keys, answer, greet
+from dkronpy.rpc.channel import MAX_FRAME, Channel, ChannelError, Keys, answer, greet, one_by_one
 from dkronpy.rpc.dialer import Dialer
 from dkronpy.rpc.tls import Handler, websocket_handler
 
@@ -85,18 +85,8 @@ class _Talk:
 
 @asynccontextmanager
 async def _talking(channel: Channel[Any]) -> AsyncGenerator[_Talk]:
-    async def one_by_one() -> AsyncGenerator[Any]:
-        async for messages in channel.receive():
-            for message in messages:
-                yield message
-
-    writing = asyncio.create_task(channel.write())
-    try:
-        async with aclosing(one_by_one()) as messages:
-            yield _Talk(channel, messages)
-    finally:
-        writing.cancel()
-        await asyncio.gather(writing, return_exceptions=True)  # a broken channel also fails `expect`
+    async with one_by_one(channel) as messages:
+        yield _Talk(channel, messages)
 
 
 # ---- The sender.

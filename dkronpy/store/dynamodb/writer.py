@@ -9,7 +9,7 @@ from collections import deque
 from copy import copy
 from typing import TYPE_CHECKING, Final
 
-from dkronpy.store.connections import ROUNDS, SLOW, Failure, Turns
+from dkronpy.store.connections import ROUNDS, SLOW, Failure, WriteTurns
 from dkronpy.store.contract import OutcomeUnknown, StoreError, Unavailable, renews
 from dkronpy.store.dynamodb.batch import Batch
 from dkronpy.store.dynamodb.client import Failed
@@ -40,7 +40,7 @@ class TransactionQueue:
         self._seconds = seconds
         self._wrote = wrote
         self._waiting: deque[WaitingCommit] = deque()
-        self._turns = Turns()
+        self._turns = WriteTurns()
         self._working: asyncio.Task[None] | None = None
         self._newest: int | None = None
         """The table's newest revision, as far as this process knows; None after a failure."""

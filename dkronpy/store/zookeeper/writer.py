@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kazoo.protocol import serialization as zk
 
-from dkronpy.store.connections import LEADS, ROUNDS, SLOW, Turns
+from dkronpy.store.connections import LEADS, ROUNDS, SLOW, WriteTurns
 from dkronpy.store.contract import Conflict, OutcomeUnknown, StoreError, Unavailable, renews
 from dkronpy.store.zookeeper.session import Lost
 from dkronpy.store.zookeeper.tree import TURN, TransactionDraft, Verdict
@@ -34,7 +34,7 @@ log = logging.getLogger(__name__)
 #
 # The server that wrote last learns first where the log ends, so it would win every race as long as it has something to
 # write. Therefore a server that loses twice changes a node that all servers watch. The others then wait until they see
-# that it has written. A slow ZooKeeper would take too long for that, so there the servers take `Turns`.
+# that it has written. A slow ZooKeeper would take too long for that, so there the servers take `WriteTurns`.
 
 _LOST: Final = 2
 """The number of races lost in a row before a server asks for its turn."""
@@ -140,7 +140,7 @@ class LogWriter:
         self._tries: dict[bytes, _Try] = {}
         """By nonce. All of them are for the same place in the log."""
         self._fairness = Fairness(session)
-        self._turns = Turns()
+        self._turns = WriteTurns()
         self._loop = asyncio.get_running_loop()
         self._paused_until = 0.0
         """When (on the loop's clock) this server's newest pause has ended, or will at the latest."""
