@@ -317,7 +317,7 @@ class Leadership:
                 raise Deposed(f"epoch {epoch.value.epoch} has ended") from None
             except (StoreError, TimeoutError) as error:
                 patience = stretch * (STEP_DOWN if isinstance(error, OutcomeUnknown | TimeoutError) else FRESH)
-                if time.monotonic() - confirmed >= patience:
+                if isinstance(error, TimeoutError) or time.monotonic() - confirmed >= patience:  # timers may fire early
                     why = str(error) or "the store does not answer"
                     raise Deposed(f"the lease could not be renewed for {patience:.0f} s: {why}") from error
                 await asyncio.sleep(RENEWAL / 5)
