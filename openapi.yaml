@@ -2899,7 +2899,14 @@ paths:
       tags: [jobs]
       operationId: restore
       x-needs: admin
-      summary: Store the jobs of a backup with their counters, in any order. If one job is invalid, nothing is stored.
+      summary: Store the jobs of a backup with their counters, in any order, and name those that can't be stored.
+      description: If no job can be stored, the answer is an error.
+      parameters:
+        - name: atomic
+          in: query
+          description: If one job can't be stored, store none, and answer with an error.
+          allowEmptyValue: true
+          schema: {type: string}
       requestBody:
         description: What `GET /v1/jobs` returned. It can also be a file in the field `file` of a form (`multipart/form-data`).
         required: true
@@ -2908,7 +2915,7 @@ paths:
             schema: {type: array, items: {$ref: "#/components/schemas/JobDefinition"}}
       responses:
         "200":
-          description: 'A JSON string that contains a JSON list: `["success create NAME", ...]`.'
+          description: 'A JSON string that contains a JSON list: `["success create NAME", "fail create NAME: REASON", ...]`.'
           content: {application/json: {schema: {type: string}}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}

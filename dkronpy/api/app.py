@@ -29,7 +29,7 @@ from dkronpy.api.folders import FolderRoutes
 from dkronpy.api.graph import GraphRoutes
 from dkronpy.api.groups import GroupRoutes
 from dkronpy.api.history import HistoryRoutes, RetentionRoutes
-from dkronpy.api.imports import ImportRoutes, RestoreRoutes
+from dkronpy.api.imports import ImportRoutes
 from dkronpy.api.job_json import JobJson
 from dkronpy.api.jobs import JobRoutes
 from dkronpy.api.joining import JoiningRoutes
@@ -43,6 +43,7 @@ from dkronpy.api.output import OutputRoutes
 from dkronpy.api.overview import OverviewRoutes
 from dkronpy.api.period import PeriodRoutes
 from dkronpy.api.requests import MAX_BODY
+from dkronpy.api.restore import RestoreRoutes
 from dkronpy.api.runs import RunRoutes, TriggerRoutes
 from dkronpy.api.schedules import HeatmapRoutes, ScheduleRoutes, ZoneRoutes
 from dkronpy.api.secrets import SecretRoutes

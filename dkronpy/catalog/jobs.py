@@ -61,10 +61,11 @@ class Jobs(Writer):
         run: bool = False,
         state: JobState | None = None,
         take: bool = False,
+        since: int | None = None,
         check: Callable[[Job | None], object] = lambda _: None,
     ) -> Written:
-        """Create or replace a job. With `run`, also trigger it. `state` has the counters of a backup (restore). `check`
-        may raise an error that depends on the job that is replaced.
+        """Create or replace a job. With `run`, also trigger it. `state` has the counters of a backup (restore). A new
+        job also owes its fires after `since` (ns). `check` may raise an error that depends on the job that is replaced.
 
         A job that comes from a directory is replaced only by one from there, or with `take`. Raises ParentNotFound,
         JobError (the parents form a loop), Owned, EditConflict."""
@@ -73,7 +74,7 @@ class Jobs(Writer):
             check(old)
             return job
 
-        return await self._write(job.name, make, by=by, expect=expect, run=run, state=state, take=take)
+        return await self._write(job.name, make, by=by, expect=expect, run=run, state=state, take=take, begins=since)
 
     async def change(
         self, name: str, edit: Callable[[Job], Job], *, by: str, expect: int | None = None, take: bool = False
@@ -98,6 +99,7 @@ class Jobs(Writer):
         run: bool = False,
         state: JobState | None = None,
         take: bool = False,
+        begins: int | None = None,
     ) -> Written:
         keys = self._keys
         while True:
@@ -116,7 +118,7 @@ class Jobs(Writer):
             else:  # A deleted job has a state as long as it has edits, so this name has no edits.
                 guards.append(Guard(keys.state(name), 0))
                 before = 0
-            since = max(now, before + 1)
+            since = max(now, before + 1) if before or begins is None else min(now, begins)
             job = msgspec.structs.replace(job, since=since, created=since if old is None else old.created)
             guards += self._check_parents(job)
             operations: list[Operation] = []

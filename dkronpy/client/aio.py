@@ -227,7 +227,7 @@ class AsyncClient:
 
     async def restore(self, jobs: Sequence[Mapping[str, Any]]) -> None:
         """Store jobs with their counters, in any order. If one is invalid, none is stored."""
-        await self._ask("POST", "/v1/restore", body=jobs)
+        await self._ask("POST", "/v1/restore", query={"atomic": "true"}, body=jobs)
 
     async def apply(
         self,

@@ -229,7 +229,7 @@ class Client:
 
     def restore(self, jobs: Sequence[Mapping[str, Any]]) -> None:
         """Store jobs with their counters, in any order. If one is invalid, none is stored."""
-        self._ask("POST", "/v1/restore", body=jobs)
+        self._ask("POST", "/v1/restore", query={"atomic": "true"}, body=jobs)
 
     def apply(
         self,

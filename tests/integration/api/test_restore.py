@@ -101,12 +101,38 @@ async def test_replaces_existing_jobs_but_keeps_their_counters(node: ApiNode, ap
         ([job("j0"), *(job(f"j{n}", parent_job=f"j{n - 1}") for n in range(1, 52))], "j51.parent_job"),
     ],
 )
-async def test_an_invalid_job_rejects_the_whole_backup(
+async def test_an_atomic_restore_stores_nothing_if_a_job_is_invalid(
     node: ApiNode, api: TestClient, jobs: list[Any], field: str
 ) -> None:
     revision = node.mirror.revision
-    await problem(await api.post("/v1/restore", json=jobs), 400, field)
+    await problem(await api.post("/v1/restore?atomic=true", json=jobs), 400, field)
     assert (node.mirror.jobs, node.mirror.revision) == ({}, revision)
+
+
+async def test_restores_the_valid_jobs_and_names_the_others(node: ApiNode, api: TestClient) -> None:
+    jobs = [
+        job("child", parent_job="good"),
+        job("bad", schedule="x"),
+        job("good", owner="first"),
+        job("good", owner="second"),
+        job("orphan", parent_job="bad"),
+        job("grandchild", parent_job="orphan"),
+        job("hen", parent_job="egg"),
+        job("egg", parent_job="hen"),
+        5,
+    ]
+    results = await restored(api, json.dumps(jobs))
+    assert results[:2] == ["success create child", "success create good"]
+    assert sorted(": ".join(result.split(": ")[:2]) for result in results[2:] if "[8]" not in result) == [
+        "fail create bad: schedule",
+        "fail create egg: parent_job",
+        "fail create good: name",
+        "fail create grandchild: parent_job",
+        "fail create hen: parent_job",
+        "fail create orphan: parent_job",
+    ]
+    assert len(results) == len(jobs)
+    assert {name: job.value.owner for name, job in node.mirror.jobs.items()} == {"good": "first", "child": ""}
 
 
 async def test_restores_long_chains_and_jobs_with_stored_parents(node: ApiNode, api: TestClient) -> None:
