@@ -22,6 +22,10 @@ _MORE: Final = f"""{MORE}
 
 The other Dkron is only read and keeps running its jobs: stop it, or run
 `dkron pause` here first."""
+_SOURCES: Final = """\
+URL is the API of a Dkron of any version. DIR is the data directory of a stopped
+server of Dkron 2 to 4, or the folder raft in it. FILE is a backup: the JSON
+response of GET /v1/jobs."""
 _STORES: Final = {
     "etcd": "etcd 3",
     "etcd2": "etcd 2, or etcd 3 with --enable-v2",
@@ -48,14 +52,15 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
         group,
         "dkron",
         import_dkron,
-        "import from a running Dkron of any version, or from its backup",
-        more=f"{_MORE}\n\nA backup is the JSON response of GET /v1/jobs, saved to a file.",
+        "import from a running Dkron, its data directory or its backup",
+        more=f"{_MORE}\n\n{_SOURCES}",
         examples=[
             "dkron import dkron http://old:8080 --dry-run",
+            "dkron import dkron /var/lib/dkron",
             "dkron import dkron jobs.json --executions runs.json",
         ],
     )
-    server.add_argument("source", metavar="URL|FILE")
+    server.add_argument("source", metavar="URL|DIR|FILE")
     server.add_argument(
         "--executions",
         metavar="FILE",
@@ -101,15 +106,20 @@ def import_store(context: Context, arguments: Namespace) -> Exit:
 
 
 def import_dkron(context: Context, arguments: Namespace) -> Exit:
+    from dkronpy.importing.dkron_data.directory import read_data_dir
     from dkronpy.importing.dkron_sources import read_json, read_server
 
     source: str = arguments.source
 
     def read() -> Dump:
-        if not source.startswith(("http://", "https://")):
+        if source.startswith(("http://", "https://")):
+            with Progress("reading the executions of job") as progress:
+                return read_server(source, context.certificates, progress.update)
+        if not Path(source).is_dir():
             return read_json(Path(source), arguments.executions)
-        with Progress("reading the executions of job") as progress:
-            return read_server(source, context.certificates, progress.update)
+        if arguments.executions:
+            raise ValueError("--executions belongs to a file of jobs: a data directory has its own executions")
+        return read_data_dir(Path(source)).dump
 
     return _import(context, arguments, read)
 

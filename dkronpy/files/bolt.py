@@ -43,6 +43,10 @@ class BoltError(ValueError):
     """Not a BoltDB file, or a damaged one. The message says where."""
 
 
+class NotBoltError(BoltError):
+    """Nothing shows that this is a BoltDB file."""
+
+
 class _Meta(NamedTuple):
     magic: int
     version: int
@@ -69,7 +73,8 @@ class _Node:
 
 
 def entries(data: bytes | mmap) -> Iterator[tuple[Path, bytes]]:
-    """Yield every key with its value. Raises BoltError at the latest when it reaches the damage."""
+    """Yield every key with its value, in order within each bucket. Raises BoltError at the latest when it reaches the
+    damage."""
     return _File(data).entries()
 
 
@@ -92,7 +97,7 @@ class _File:
         while waiting:
             node = waiting.pop()
             if node.kind == _BRANCH:
-                waiting += [self._page(page, _TREE, node.bucket) for page in _children(node)]
+                waiting += [self._page(page, _TREE, node.bucket) for page in reversed([*_children(node)])]
                 continue
             for flags, key, value in _leaves(node):
                 if flags & _IS_BUCKET:
@@ -137,7 +142,7 @@ def _newest_meta(data: bytes | mmap) -> _Meta:
     """Return the meta page of the last complete commit."""
     candidates = [meta for start in (0, *_PAGE_SIZES) if (meta := _meta(data, start)) is not None]
     if not candidates:
-        raise BoltError("not a BoltDB file, or a damaged one: it has no intact meta page")
+        raise NotBoltError("not a BoltDB file, or a damaged one: it has no intact meta page")
     return max(candidates, key=lambda meta: meta.transaction)
 
 

@@ -125,7 +125,8 @@ def read_server(url: str, files: Certificates, progress: Callable[[int, int], No
         executions: dict[str, Any] = {}
         for number, name in enumerate(names, 1):
             try:
-                executions[name] = transport.request("GET", f"/v1/jobs/{quote(name, safe='')}/executions")[0]
+                path = f"/v1/jobs/{quote(name, safe='')}/executions"
+                executions[name] = transport.request("GET", path, query={"skipped": "true"})[0]  # Dkron ignores it
             except NotFound:  # the job was deleted meanwhile, or has no executions
                 executions[name] = None
             progress(number, len(names))
