@@ -136,6 +136,7 @@ class Agent:
                 lambda: self.settings,
                 self._node,
                 self._nodes,
+                self.members,
                 self._changed,
                 self._metrics,
                 self._gossip.keys,
@@ -328,15 +329,17 @@ class Agent:
         HTTP port says why."""
         ready = group.create_task(server.ready(), name="load")
         either = [ready, group.create_task(self._stop.wait(), name="stop")]
+        others = group.create_task(server.needs_others(), name="others")
+        await asyncio.wait([*either, others], return_when=asyncio.FIRST_COMPLETED)
         async with AsyncExitStack() as meanwhile:
-            if (replication := self._replication) is not None and not replication.alone:
-                app = waiting_app(lambda: replication.fault() or "this server is starting")
+            if not others.cancel():
+                app = waiting_app(server.waits_for)
                 await listen(meanwhile, app, self.settings.http_host, self.settings.http_port, self._certificates.api)
                 await asyncio.wait(either, timeout=WAITING, return_when=asyncio.FIRST_COMPLETED)
                 if not ready.done():
                     self._supervisor.ready()
             await asyncio.wait(either, return_when=asyncio.FIRST_COMPLETED)
-        return not ready.cancel()
+        return not ready.cancel() and ready.exception() is None
 
     async def _until_stopped(self) -> None:
         self._supervisor.ready()

@@ -17,6 +17,7 @@ from dkronpy.agent.candidacy import Candidacy
 from dkronpy.agent.startup import StartError
 from dkronpy.agent.status import Faults, log_cluster
 from dkronpy.agent.stores import make_history, make_store, store_key, unopened
+from dkronpy.agent.takeover import Successor
 from dkronpy.agent.watchdog.watchdog import Surroundings, Watchdog
 from dkronpy.api import app as api
 from dkronpy.api.channels import channel_faults
@@ -24,7 +25,7 @@ from dkronpy.api.context import Cluster, Services
 from dkronpy.api.job_json import JobJson
 from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.mirror import Mirror, Versioned
+from dkronpy.catalog.mirror import Change, Mirror, Versioned
 from dkronpy.catalog.secrets import Sealing
 from dkronpy.config import Backend, JobDirRemove, Settings
 from dkronpy.dsari.job_watcher import JobWatcher
@@ -61,13 +62,15 @@ COMPARING = 1.0
 
 class Server:
     """Builds and connects the parts. `members` returns the nodes that are known; `changed` is set when they may have
-    changed. `rpc_keys` returns the cluster's keys, and `rejection` that of gossip."""
+    changed. `everybody` also returns the members that run other programs. `rpc_keys` returns the cluster's keys, and
+    `rejection` that of gossip."""
 
     def __init__(
         self,
         settings: Callable[[], Settings],
         node: Node,
         members: Callable[[], Sequence[Member]],
+        everybody: Callable[[], Sequence[Member]],
         changed: asyncio.Event,
         metrics: Metrics,
         rpc_keys: RpcKeys,
@@ -115,6 +118,8 @@ class Server:
         self._messenger = Messenger(
             settings, self.mirror, self._history, catalog.jobs.edits, catalog.channels.opened, time.time_ns
         )
+        self._successor = Successor(at_start, catalog, self._history, everybody)
+        self.mirror.subscribe(self._yield_to_takeover)
         self.job_directory: JobWatcher | None = None
         if at_start.job_dir is not None:
             delete = at_start.job_dir_remove is JobDirRemove.DELETE
@@ -152,6 +157,7 @@ class Server:
         self.drilled = drill.Drilled(self._settings, self._catalog, dialer, self._rpc_keys, self.leading, faults)
         stack.callback(self._failure_log.close)
         settings = self._settings()
+        self._successor.check_addresses()
         if self._activity_log is not None:
             self._activity_log.check()
         self._own_key = store_key(settings.data_dir, create=settings.encrypt is None and self.replication is not None)
@@ -169,10 +175,22 @@ class Server:
             raise unopened(settings, error) from error
 
     async def ready(self) -> None:
-        """Wait until this server has the cluster's records and its history."""
+        """Wait until this server has the cluster's records and its history, also Dkron's. Raises StartError."""
         await self.mirror.loaded.wait()
         if self._replicated is not None:
             await self._replicated.whole.wait()
+        await self._successor.run()
+
+    async def needs_others(self) -> None:
+        """Return once `ready` depends on other servers."""
+        if self.replication is None or self.replication.alone:
+            await self._successor.waiting.wait()
+
+    def waits_for(self) -> str:
+        """Return why this server is not ready."""
+        return (
+            (self.replication and self.replication.fault()) or self._successor.hindrance() or "this server is starting"
+        )
 
     def lanes(self) -> dict[str, Handler]:
         """Return what a server adds to the RPC port, by path."""
@@ -220,7 +238,16 @@ class Server:
 
     def _unable(self) -> str | None:
         replication = None if self.replication is None else self.replication.unable()
-        return self.mirror.fault or self._clocks.fault(time.monotonic()) or replication
+        return self.mirror.fault or self._clocks.fault(time.monotonic()) or replication or self._successor.hindrance()
+
+    def _yield_to_takeover(self, changes: Sequence[Change]) -> None:
+        """Give up the lead of an empty cluster when another server brings Dkron's jobs."""
+        if (
+            self.candidacy.leadership.epoch
+            and any(c.kind == "takeover" for c in changes)
+            and self._successor.hindrance()
+        ):
+            self.candidacy.restart()
 
     def _begin(self, epoch: Versioned[Epoch]) -> LeaderTerm:
         assert self._dialer is not None, "the server is open"
@@ -260,7 +287,7 @@ class Server:
 
     def faults(self) -> Faults:
         """Return what is wrong with this server, by part."""
-        lead = self.candidacy.fault
+        lead = self.candidacy.fault or self._successor.hindrance()
         if lead is None and self.leader() is None:
             lead = "no server leads: no run starts"
         store = (self.replication and self.replication.fault()) or self.mirror.fault
@@ -329,7 +356,15 @@ class Server:
             if not is_known(name)
         ]
         risks = [] if self.replication is None else self.replication.warnings()
-        return store + risks + archive + channels + processors + self._catalog.secrets.faults()
+        return (
+            store
+            + risks
+            + archive
+            + channels
+            + processors
+            + self._catalog.secrets.faults()
+            + self._successor.warnings()
+        )
 
     # ---- background work
 

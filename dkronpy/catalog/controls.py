@@ -15,9 +15,10 @@ from dkronpy.model.calendar import Calendar, CalendarRecord, CalendarRevision
 from dkronpy.model.notification import Alarm
 from dkronpy.model.options import Description
 from dkronpy.model.records import ClusterSettings, ConcurrencyGroup, Drain, Pause, SourceRecord
+from dkronpy.model.takeover import Takeover
 from dkronpy.model.untagged import Growth
 
-# ---- The pause, the settings, and which nodes are drained.
+# ---- The pause, the settings, which nodes are drained, and the takeover.
 
 
 class Controls(Writer):
@@ -70,6 +71,10 @@ class Controls(Writer):
             lambda _, __: self._audit(by, Action.UNDRAINED, ObjectKind.NODE, node),
         )
         return drain is not None
+
+    async def change_takeover(self, change: Callable[[Takeover], Takeover]) -> None:
+        """Record a step in the takeover of Dkron's data."""
+        await self._update(self._keys.takeover, None, lambda old: change(old or Takeover()))
 
 
 def _changed(old: ClusterSettings | None, env: dict[str, str]) -> str:

@@ -36,6 +36,7 @@ from dkronpy.model.records import (
     SourceRecord,
     TriggerRecord,
 )
+from dkronpy.model.takeover import Takeover
 from dkronpy.model.untagged import Growth
 
 # ---- The forms of keys. Each class builds and parses one form; `Keys` uses them to declare each kind of record.
@@ -194,6 +195,7 @@ class Keys:
         self.notification = Named(root, "notifications", Notification)
         self.alarm = Quoted(root, "alarms", Alarm)
         self.growth = Single(root, "growth", Growth)
+        self.takeover = Single(root, "takeover", Takeover)
         self.audit_entry = Named(root, "activity", AuditEntry)
         self.epoch = Single(root, "leader/epoch", Epoch)
         self.edit = Numbered(root, "edits", Edit, mirrored=False)

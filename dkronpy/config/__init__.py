@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dkronpy.config.addresses import Address
-from dkronpy.config.keys import Backend, ConfigError, Group, JobDirRemove, LogFormat, LogLevel, Profile
+from dkronpy.config.keys import Backend, ConfigError, Group, JobDirRemove, LogFormat, LogLevel, Profile, TakeOver
 from dkronpy.config.loading import Loaded, add_agent_arguments, load
 from dkronpy.config.settings import Settings, changes, reloaded
 from dkronpy.config.tokens import Scope, Token
@@ -20,6 +20,7 @@ __all__ = [
     "Profile",
     "Scope",
     "Settings",
+    "TakeOver",
     "Token",
     "add_agent_arguments",
     "changes",

@@ -164,6 +164,14 @@ class Backend(StrEnum):
 BACKEND_ALIASES = {"boltdb": "embedded", "etcdv3": "etcd", "zk": "zookeeper"}
 
 
+class TakeOver(StrEnum):
+    """When a server takes over Dkron's data from its data directory."""
+
+    MAJORITY = "majority"
+    ALONE = "alone"
+    NEVER = "never"
+
+
 class JobDirRemove(StrEnum):
     """How to handle a job that disappears from the job directory."""
 

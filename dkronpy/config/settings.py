@@ -21,6 +21,7 @@ from dkronpy.config.keys import (
     LogFormat,
     LogLevel,
     Profile,
+    TakeOver,
     ValueKind,
 )
 from dkronpy.config.sections import NotificationSettings, SignInSettings
@@ -266,6 +267,16 @@ class Settings(SignInSettings, NotificationSettings):
     data_dir: Annotated[Path, values.path, About(Group.STORAGE, "DIR", "where the node keeps its files")] = Path(
         "dkron.data"
     )
+    take_over: Annotated[
+        TakeOver,
+        values.choice(TakeOver),
+        About(
+            Group.STORAGE,
+            "WHEN",
+            "when a new cluster takes over the jobs that Dkron has left in data-dir: once the majority of its servers "
+            "is replaced, alone (at once), or never",
+        ),
+    ] = TakeOver.MAJORITY
     job_dir: Annotated[
         Path | None,
         values.optional_path,

@@ -1,0 +1,71 @@
+"""How servers agree on the one data directory of Dkron that the cluster takes over.
+
+Each of Dkron's servers has left a copy of its Raft log. Raft's own rule picks one: once a majority of the voters has
+stopped, the others can't run jobs, and the newest log of that majority has every change."""
+
+from __future__ import annotations
+
+import msgspec
+from msgspec.structs import replace
+
+
+class RaftLog(msgspec.Struct, frozen=True):
+    """The last entry in a server's directory, and Dkron's servers at that time."""
+
+    term: int
+    index: int
+    voters: tuple[str, ...]
+
+
+class Takeover(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The state of the takeover, which a cluster makes once."""
+
+    logs: dict[str, RaftLog] = {}
+    """Those that the servers have offered, by server."""
+    taker: str = ""
+    """The server whose directory is taken over. None has been chosen if the cluster already had jobs."""
+    ended: int = 0
+    """When (ns) it ended."""
+    left_out: tuple[str, ...] = ()
+    """The first jobs that could not be taken over."""
+
+    @property
+    def newest(self) -> str:
+        """The server with the newest log."""
+        return max(sorted(self.logs), key=lambda name: (self.logs[name].term, self.logs[name].index))
+
+    @property
+    def awaited(self) -> list[str]:
+        """The voters that have not offered their logs, unless enough have. Servers may have new names by now: then it
+        takes as many logs as there were voters."""
+        voters = self.logs[self.newest].voters
+        missing = [name for name in voters if name not in self.logs]
+        everybody = len(self.logs) >= max(len(log.voters) for log in self.logs.values())
+        return [] if everybody or 2 * len(missing) < len(voters) else missing
+
+    def offering(self, name: str, log: RaftLog, *, alone: bool, used: bool, now: int) -> Takeover:
+        """Return the state after a server has offered its log. With `alone`, it does not wait for others. A cluster
+        that is `used` has jobs of its own, and takes nothing over."""
+        if self.ended:
+            return self
+        if used and not self.taker:
+            return Takeover(ended=now)
+        offered = replace(self, logs={**self.logs, name: log})
+        chosen = not self.taker and offered.newest == name and not offered.awaited
+        return replace(offered, taker=name) if alone or chosen else offered
+
+    def without(self, name: str) -> Takeover:
+        """Return the state after a server has withdrawn its log."""
+        if self.ended or name not in self.logs:
+            return self
+        logs = {other: log for other, log in self.logs.items() if other != name}
+        return replace(self, logs=logs, taker="" if self.taker == name else self.taker)
+
+    def progress(self) -> str:
+        """Return what a takeover that has begun waits for."""
+        if self.taker or not self.awaited:
+            return f"{self.taker or self.newest} is taking over Dkron's jobs"
+        return (
+            f"Dkron's jobs may be newer, or still run, on {', '.join(self.awaited)}: replace Dkron there too; if that "
+            f"is not possible, make sure that it has stopped, and start {self.newest} with --take-over=alone"
+        )
