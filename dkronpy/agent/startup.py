@@ -12,13 +12,17 @@ from pathlib import Path
 from typing import IO, Protocol
 
 from dkronpy import __version__
-from dkronpy.config import Settings
+from dkronpy.config import Address, Settings
 from dkronpy.config.addresses import family
+from dkronpy.config.settings import GOSSIP_PORT
+from dkronpy.discovery.providers import Endpoint
+from dkronpy.discovery.search import ProviderSearch, announce
 from dkronpy.gossip.profile import pauses
 from dkronpy.gossip.serf.members import TagsError, encode_tags
 from dkronpy.metrics.statsd import Statsd
 from dkronpy.model.member import EXECUTORS, Member
 from dkronpy.model.units import SECOND
+from dkronpy.tasks import needed
 
 log = logging.getLogger(__name__)
 
@@ -123,31 +127,48 @@ def _fit(tags: dict[str, str]) -> bool:
 class Joiner(Protocol):
     """The part of gossip that `join` uses."""
 
+    @property
+    def address(self) -> tuple[str, int]:
+        """Where other members reach this node."""
+        ...
+
+    def members(self) -> Sequence[Member]: ...
+
     async def join(self, addresses: Sequence[tuple[str, int]]) -> int:
         """Join through each address. Return how many answered."""
         ...
 
 
 async def join(gossip: Joiner, settings: Settings) -> None:
-    """Join through `join` once, and through `retry-join` until a node answers. Raises StartError after `retry-max`
-    attempts."""
-    if settings.join:
-        await gossip.join([(address.host, address.port) for address in settings.join])
-    if settings.retry_join:
-        addresses = [(address.host, address.port) for address in settings.retry_join]
-        await _retry(gossip, addresses, settings.retry_interval / SECOND, settings.retry_max)
+    """Join through `join` once, and through `retry-join` until a node answers. A server that looks for others by mDNS
+    also answers them, until it is cancelled. Raises a group with StartError after `retry-max` attempts."""
+    interval = settings.retry_interval / SECOND
+    async with asyncio.TaskGroup() as group:
+        for lookup in settings.lookups:
+            if settings.server and lookup.provider == "mdns":
+                needed(group, announce(lookup, settings.node_name, Endpoint(*gossip.address), interval), "mDNS")
+        if settings.join:
+            await gossip.join([(address.host, address.port) for address in settings.join])
+        if settings.retry_join:
+            await _retry(gossip, settings, interval)
 
 
-async def _retry(gossip: Joiner, addresses: Sequence[tuple[str, int]], interval: float, most: int) -> None:
-    """Attempts within one `interval` count as one, so that the others have as much time to start as `most` allows."""
+async def _retry(gossip: Joiner, settings: Settings, interval: float) -> None:
+    """Attempts within one `interval` count as one, so that the others have as much time to start as `retry-max`
+    allows."""
+    written = [(entry.host, entry.port) for entry in settings.retry_join if isinstance(entry, Address)]
+    searches = [ProviderSearch(lookup) for lookup in settings.lookups]
     clock = asyncio.get_running_loop().time
     tries, counted = 0, float("-inf")
     for pause in pauses(interval):
-        if await gossip.join(addresses):
+        answers = await asyncio.gather(*(search.endpoints() for search in searches))
+        named = [(host, port or settings.bind_port or GOSSIP_PORT) for answer in answers for host, port in answer]
+        # A node also answers itself, at any address that it doesn't advertise.
+        if await gossip.join([*written, *named]) and sum(member.alive for member in gossip.members()) > 1:
             return
         if clock() - counted >= interval:
             tries, counted = tries + 1, clock()
-        if tries == most:
+        if tries == settings.retry_max:
             raise StartError(f"could not join any node in {tries} attempts: check retry-join and the network")
         await asyncio.sleep(pause)
 

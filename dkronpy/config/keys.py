@@ -32,6 +32,8 @@ class ValueKind(Enum):
     """True or false; a bare flag means true."""
     LIST = auto()
     """Several values: a repeated flag, a list in a file, or separated by commas anywhere."""
+    PEERS = auto()
+    """Like a list of addresses, but an entry may be a provider's line, which has blanks and quotes."""
     TAGS = auto()
     """Several `name=value`: separated by commas or blanks in the environment, a map or a list of maps in a file."""
     LINES = auto()

@@ -93,6 +93,9 @@ def load(
         findings.warnings.append(
             f"{given['oidc-issuer'].where}: without TLS, others on the network can sign in as anybody: use https"
         )
+    findings.warnings.extend(
+        f"{given['retry-join'].where}: {warning}" for lookup in settings.lookups for warning in lookup.warnings
+    )
     if settings.job_dir is not None and not settings.server:
         findings.warnings.append(f"{given['job-dir'].where}: has no effect, because only servers read a job directory")
     for name in ("webhook", "pre-webhook"):

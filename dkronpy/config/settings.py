@@ -26,6 +26,7 @@ from dkronpy.config.keys import (
 )
 from dkronpy.config.sections import NotificationSettings, SignInSettings
 from dkronpy.config.tokens import Token
+from dkronpy.discovery.providers import Lookup
 from dkronpy.model.retention import NO_LIMIT
 from dkronpy.model.units import format_duration, parse_duration, parse_size
 from dkronpy.node.limits import parse as parse_command
@@ -231,12 +232,18 @@ class Settings(SignInSettings, NotificationSettings):
     join: Annotated[
         tuple[Address, ...],
         values.peers(GOSSIP_PORT),
-        About(Group.CLUSTER, "ADDR", "a node to join at start, tried once; repeatable"),
+        About(Group.CLUSTER, "ADDR", "a node to join at start, tried once; repeatable", kind=ValueKind.PEERS),
     ] = ()
     retry_join: Annotated[
-        tuple[Address, ...],
-        values.peers(GOSSIP_PORT),
-        About(Group.CLUSTER, "ADDR", "a node to join, retried until it answers; repeatable"),
+        tuple[Address | Lookup, ...],
+        values.peers(GOSSIP_PORT, providers=True),
+        About(
+            Group.CLUSTER,
+            "ADDR",
+            "a node to join, retried until it answers, or provider=NAME with options as in docs/clustering.md; "
+            "repeatable",
+            kind=ValueKind.PEERS,
+        ),
     ] = ()
     retry_interval: Annotated[
         int, values.duration(1), About(Group.CLUSTER, "DURATION", "how long to wait between attempts of retry-join")
@@ -580,6 +587,11 @@ class Settings(SignInSettings, NotificationSettings):
     @property
     def advertise_rpc_addr(self) -> str:
         return f"{self.advertise_host}:{self.advertise_rpc_port}"
+
+    @property
+    def lookups(self) -> list[Lookup]:
+        """The entries of `retry-join` that ask a provider."""
+        return [entry for entry in self.retry_join if isinstance(entry, Lookup)]
 
     @property
     def history_file(self) -> Path | None:

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, cast
 
 from dkronpy.config.keys import IGNORED, IGNORED_SWITCHES, PREFIX, Key, ValueKind, suggestion, variable
+from dkronpy.discovery.lines import entries, is_line
 from dkronpy.files.documents import parse_one
 from dkronpy.files.text import read_text
 from dkronpy.model.scalars import as_text
@@ -88,8 +89,13 @@ def read_flags(
     flags = {name: key for key in keys for name in _names(key.flag, key)}
     given: dict[str, Given] = {}
     arguments = iter(argv)
-    before = ""
+    before = line = ""
     for argument in arguments:
+        if line and not argument.startswith("-") and (words is None or is_line(argument)):
+            # The shell has split the line, and this part may be a secret.
+            if (problem := f"{line}: put the provider's whole line in single quotes") not in findings.problems:
+                findings.problems.append(problem)
+            continue
         if words is not None and not argument.startswith("-"):
             words.append(argument)
             continue
@@ -117,6 +123,7 @@ def read_flags(
                 arguments = iter([value, *arguments])
                 continue
             text = value
+        line = where if key is not None and key.kind is ValueKind.PEERS and is_line(text) else ""
         if key is None:
             findings.ignored(name, where)
         else:
@@ -256,6 +263,8 @@ def _value(text: str, kind: ValueKind, where: str, findings: Findings, separator
         if unquoted(text) != text.strip():
             findings.warnings.append(f"{where}: the quotes are part of the value: remove them unless you mean that")
         return text
+    if kind is ValueKind.PEERS:
+        return _peers(text)
     return _parts(text, kind, separator) if kind in _SEPARATORS else unquoted(text)
 
 
@@ -269,6 +278,10 @@ def _file_value(value: object, kind: ValueKind) -> str | list[str]:
         case ValueKind.LIST | ValueKind.HEADERS | ValueKind.LINES:
             items = cast("list[object]", value) if isinstance(value, list) else [value]
             return [part for item in items for part in _file_parts(item, kind)]
+        case ValueKind.PEERS if isinstance(value, list):
+            return [part for item in cast("list[object]", value) for part in _peer_parts(scalar_text(item))]
+        case ValueKind.PEERS:
+            return _peers(scalar_text(value))
         case ValueKind.TAGS:
             return list(_file_tags(value))
 
@@ -313,6 +326,20 @@ def _parts(text: str, kind: ValueKind, separator: str | None = None) -> list[str
     if kind is not ValueKind.TAGS:
         return parts
     return ["=".join([name.strip(), *map(unquoted, rest)]) for name, *rest in (part.split("=", 1) for part in parts)]
+
+
+def _peers(text: str) -> list[str]:
+    """Split a text into addresses and the lines of providers."""
+    if not is_line(text):
+        return _parts(text, ValueKind.LIST)
+    return [part for entry in entries(unquoted(text)) for part in _peer_parts(entry)]
+
+
+def _peer_parts(entry: str) -> list[str]:
+    """Return a provider's line with blanks for line breaks, or the addresses in any other entry."""
+    if not is_line(entry):
+        return _parts(entry, ValueKind.LIST)
+    return [re.sub(r"[\r\n\t]", " ", unquoted(entry))]
 
 
 def _is_service(name: str, text: str) -> bool:

@@ -18,6 +18,7 @@ from pydantic import AfterValidator, BeforeValidator
 
 from dkronpy.config.addresses import Address, parse_address
 from dkronpy.config.keys import suggestion
+from dkronpy.discovery.lines import is_line, parse_line
 from dkronpy.model.executors import BUILT_IN
 from dkronpy.model.processors import syslog_address
 from dkronpy.model.retention import MOST_RUNS as MAX_COUNT
@@ -151,19 +152,23 @@ def address(default_port: int) -> BeforeValidator:
 
 def peer(value: str, default_port: int) -> Address:
     """Return the address of another node. Raises ValueError if no node can be reached there."""
-    if value.startswith("provider="):
-        raise ValueError(f'"{value}": cloud discovery is not supported: write HOST or HOST:PORT')
+    if is_line(value):  # it may hold a secret
+        raise ValueError("only retry-join can ask a provider: use that, or write HOST or HOST:PORT")
     address = parse_address(value, default_port)
     if address.unspecified or not address.port:
         raise ValueError(f'"{value}" names no node: write HOST or HOST:PORT')
     return address
 
 
-def peers(default_port: int) -> BeforeValidator:
-    """Parse the addresses of other nodes."""
-    return BeforeValidator(
-        lambda value: tuple(item if isinstance(item, Address) else peer(item, default_port) for item in value)
-    )
+def peers(default_port: int, *, providers: bool = False) -> BeforeValidator:
+    """Parse the addresses of other nodes, and with `providers` also the lines that ask for them."""
+
+    def parse(item: Any) -> Any:
+        if not isinstance(item, str):
+            return item
+        return parse_line(item) if providers and is_line(item) else peer(item, default_port)
+
+    return BeforeValidator(lambda value: tuple(map(parse, value)))
 
 
 def optional_peer(default_port: int) -> BeforeValidator:

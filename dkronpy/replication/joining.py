@@ -16,13 +16,15 @@ from dkronpy.runner.spool import replace_file
 log = logging.getLogger(__name__)
 
 FIRST_JOIN: Final = 3.0
-"""Seconds that a new server waits for its first attempt to join before it makes a store of its own."""
+"""Seconds that a new server waits for its first attempt to join before it makes a store of its own, besides the
+time that providers may take."""
 
 
 async def find_seat(here: Situation, rejection: Callable[[], str | None]) -> bool:
     """Return True once this server has a seat, or False if it has to make the first store. `rejection` is that of
     gossip. Raises ReplicationError and OSError."""
-    patient = time.monotonic() + FIRST_JOIN
+    hurried = time.monotonic() + FIRST_JOIN
+    patient = hurried + max((lookup.time_limit for lookup in here.settings.lookups), default=0)
     while True:
         rejected, others = rejection(), await here.roll_call()
         host = rules.host_of(here.me, others)
@@ -37,7 +39,7 @@ async def find_seat(here: Situation, rejection: Callable[[], str | None]) -> boo
         if problem is None:
             return host is not None
         here.report(problem)
-        await here.pause(HURRY if host is not None or time.monotonic() < patient else TICK / 2)
+        await here.pause(HURRY if host is not None or time.monotonic() < hurried else TICK / 2)
 
 
 async def _ask_for_seat(here: Situation, host: rules.Standing) -> str | None:

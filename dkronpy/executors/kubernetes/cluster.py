@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import ssl
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Generator, Mapping, Sequence
 from contextlib import aclosing, contextmanager
-from typing import Any, Final, Self
+from typing import Any, Final, Protocol, Self
 
 import aiohttp
 import msgspec
@@ -40,13 +41,28 @@ class ApiError(Exception):
         return self.status in (0, 429) or self.status >= 500
 
 
-class Cluster:
-    """A connection to the API server: `async with Cluster(account) as cluster`."""
+class ApiAccess(Protocol):
+    """Where the API server is, and who asks it."""
 
-    def __init__(self, account: Account) -> None:
-        """Raises UnusableFile if the cluster's authority can't be read."""
+    @property
+    def url(self) -> str: ...
+
+    @property
+    def token(self) -> str:
+        """Empty if a certificate says who asks."""
+        ...
+
+
+def tls_of(account: Account) -> ssl.SSLContext:
+    """Raises UnusableFile if the cluster's authority can't be read."""
+    return renewed_context("the API server", TlsFiles(ca=account.authority))
+
+
+class Cluster:
+    """A connection to the API server: `async with Cluster(account, tls) as cluster`."""
+
+    def __init__(self, account: ApiAccess, tls: ssl.SSLContext) -> None:
         self._account = account
-        tls = renewed_context("the API server", TlsFiles(ca=account.authority))
         timeout = aiohttp.ClientTimeout(total=None, sock_connect=10, sock_read=_SILENCE)
         connector = aiohttp.TCPConnector(ssl=tls, limit=0, socket_factory=_probed_socket)
         self._session = aiohttp.ClientSession(connector=connector, timeout=timeout)
@@ -63,7 +79,9 @@ class Cluster:
         """Return the response as soon as it begins. Raises ApiError."""
         data = None if body is None else msgspec.json.encode(body)
         with _broken_off():
-            headers = {"Authorization": f"Bearer {self._account.token}", "Content-Type": kind}
+            headers = {"Content-Type": kind}
+            if token := self._account.token:
+                headers["Authorization"] = f"Bearer {token}"
             response = await self._session.request(
                 method, self._account.url + path, params=query, data=data, headers=headers
             )

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from dkronpy.executors.contract import Context, Failed
-from dkronpy.executors.kubernetes.cluster import ApiError, Cluster
+from dkronpy.executors.kubernetes.cluster import ApiError, Cluster, tls_of
 from dkronpy.executors.kubernetes.following import KEPT, Following, deadline, from_image, manifest, new_name
 from dkronpy.executors.kubernetes.options import Account, KubernetesOptions, Object, Template, read_template
 from dkronpy.executors.owner import is_gone, this_run
@@ -59,7 +59,7 @@ class Running:
             namespace = self._options.namespace or template.namespace or account.namespace
             name = new_name(self._context.job, secrets.token_hex(5))
             job = manifest(self._options, self._context, template, name, labels())
-            async with Cluster(account) as cluster:
+            async with Cluster(account, tls_of(account)) as cluster:
                 return await self._run(cluster, f"/apis/batch/v1/namespaces/{namespace}/jobs", job, template)
         except ApiError as error:
             raise Failed(_explained(error)) from error

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from pathlib import Path
 from types import SimpleNamespace
@@ -11,6 +12,11 @@ import pytest
 from dkronpy.agent import startup
 from dkronpy.agent.startup import StartError
 from dkronpy.config import Settings
+from dkronpy.discovery import search
+from dkronpy.discovery.providers import DiscoveryError, Endpoint
+
+OWN = ("10.0.0.7", 8946)
+"""An address of the node itself that it doesn't advertise."""
 
 
 class Lonely:
@@ -20,16 +26,21 @@ class Lonely:
         self.now = 0.0
         self.there = there
         self.tries: list[float] = []
+        self.addresses: list[list[tuple[str, int]]] = []
         loop = SimpleNamespace(time=lambda: self.now)
-        monkeypatch.setattr(startup, "asyncio", SimpleNamespace(sleep=self._sleep, get_running_loop=lambda: loop))
+        simulated = {**vars(asyncio), "sleep": self._sleep, "get_running_loop": lambda: loop}
+        monkeypatch.setattr(startup, "asyncio", SimpleNamespace(**simulated))
 
     async def _sleep(self, seconds: float) -> None:
         self.now += seconds
 
     async def join(self, addresses: Sequence[tuple[str, int]]) -> int:
-        assert list(addresses) == [("10.0.0.1", 8946)]
+        self.addresses.append(list(addresses))
         self.tries.append(self.now)
-        return self.now >= self.there
+        return self.now >= self.there or OWN in addresses
+
+    def members(self) -> list[SimpleNamespace]:
+        return [SimpleNamespace(alive=True), SimpleNamespace(alive=self.now >= self.there)]
 
 
 def settings(folder: Path, **given: object) -> Settings:
@@ -40,6 +51,7 @@ async def test_retries_become_slower(tmp_path: Path, monkeypatch: pytest.MonkeyP
     lonely = Lonely(monkeypatch, there=70)
     await startup.join(lonely, settings(tmp_path))
     assert lonely.tries == [0, 0.5, 1.5, 3.5, 7.5, 15.5, 31.5, 61.5, 91.5]
+    assert lonely.addresses == 9 * [[("10.0.0.1", 8946)]]
 
 
 async def test_retries_are_never_slower_than_the_interval(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -52,6 +64,37 @@ async def test_quick_first_retries_do_not_count_towards_retry_max(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     lonely = Lonely(monkeypatch)
-    with pytest.raises(StartError, match="could not join any node in 3 attempts"):
+    with pytest.RaisesGroup(pytest.RaisesExc(StartError, match="could not join any node in 3 attempts")):
         await startup.join(lonely, settings(tmp_path, retry_max=3))
     assert lonely.now == 61.5
+
+
+async def test_a_node_that_only_reaches_itself_goes_on(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    lonely = Lonely(monkeypatch, there=3)
+    await startup.join(lonely, settings(tmp_path, retry_join=[OWN[0]]))
+    assert lonely.tries == [0, 0.5, 1.5, 3.5]
+
+
+async def test_a_provider_is_asked_at_each_attempt(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    refused = DiscoveryError("s3cret is wrong: renew it")
+    answers = [refused, refused, [], [], [Endpoint("10.0.0.2"), Endpoint("10.0.0.3", 7000)]]
+
+    async def ask(_: object) -> list[Endpoint]:
+        answer = answers.pop(0)
+        if isinstance(answer, Exception):
+            raise answer
+        return answer
+
+    monkeypatch.setattr(search, "_ask", ask)
+    caplog.set_level("INFO")
+    lonely, written = Lonely(monkeypatch, there=7), ("10.0.0.1", 8946)
+    entries = ["provider=hetzner api_token=s3cret location=fsn1", "10.0.0.1"]
+    await startup.join(lonely, settings(tmp_path, retry_join=entries, bind_addr="127.0.0.1:9000"))
+    assert lonely.addresses == [*4 * [[written]], [written, ("10.0.0.2", 9000), ("10.0.0.3", 7000)]]
+    assert [message.removeprefix("retry-join: provider=hetzner location=fsn1 ") for message in caplog.messages] == [
+        "failed, and is asked again: … is wrong: renew it",
+        "names no node, and is asked again: start the servers, or check its options",
+        "names 10.0.0.2, 10.0.0.3 (port 7000)",
+    ]

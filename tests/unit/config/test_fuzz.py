@@ -29,6 +29,7 @@ likely = st.sampled_from(
         "{{ GetInterfaceIP 'lo' }}:1",
         "a=b",
         "a=b,a=b",
+        'provider=k8s label_selector="a=b,c"',
         "~/x",
         "~nobody-here",
         "sqlite:x",

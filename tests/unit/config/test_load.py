@@ -171,7 +171,7 @@ def test_flag_forms():
         (["--public-url", "https://a.example/ui/#/jobs"], "must be an address such as"),
         (["--keyspace", "/dkron"], '--keyspace: "/dkron" must be parts of letters'),
         (["--join", ":8946"], '--join: ":8946" names no node: write HOST or HOST:PORT'),
-        (["--retry-join", "provider=aws tag_key=a"], "cloud discovery is not supported"),
+        (["--retry-join", "provider=aws tag_key=a"], "--retry-join: provider=aws: tag_value is missing"),
         (["--tag", "web"], '--tag: "web" must be NAME=VALUE, such as role=web'),
         (["--tag", "a=1", "--tag", "a=2"], '--tag: tag "a" is given twice: keep one of them'),
         (["--region", "a\x1bb"], "--region: contains an unprintable character"),
@@ -875,8 +875,6 @@ def test_reports_change_at_run_time():
 def test_kinds():
     kinds = {name: key.kind for name, key in KEYS.items()}
     assert {name for name, kind in kinds.items() if kind is ValueKind.LIST} == {
-        "join",
-        "retry-join",
         "backend-machine",
         "cors-origin",
         "metrics-quantiles",
@@ -887,6 +885,7 @@ def test_kinds():
         "auth-proxy-from",
         "sign-in-admins",
     }
+    assert {name for name, kind in kinds.items() if kind is ValueKind.PEERS} == {"join", "retry-join"}
     assert {name for name, kind in kinds.items() if kind is ValueKind.TAGS} == {"tags"}
     assert {name for name, kind in kinds.items() if kind is ValueKind.SWITCH} == {
         "server",

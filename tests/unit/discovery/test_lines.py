@@ -1,0 +1,152 @@
+"""The lines of providers in flags, variables and files."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from dkronpy.api.join_command import join_command
+from dkronpy.config import Address, ConfigError, changes, load
+from dkronpy.discovery.lines import parse_line
+from dkronpy.discovery.providers import Lookup
+
+PODS = Lookup("k8s", {"label_selector": "app=dkron,component=server", "namespace": "cron"})
+LINE = 'provider=k8s label_selector="app=dkron,component=server" namespace=cron'
+HELM = '"provider=k8s label_selector=""app=dkron,component=server"" namespace=""cron"""'
+AWS = "provider=aws tag_key=a tag_value=b"
+SECRET = "hunter2"
+
+
+def loaded(*argv, **environ):
+    return load(argv, environ, search=())
+
+
+@pytest.mark.parametrize("text", [LINE, HELM, f"'{LINE}'", f'"{LINE}"', f" {LINE}\n"])
+def test_a_line_as_a_flag_and_a_variable(text):
+    assert loaded(f"--retry-join={text}").settings.retry_join == (PODS,)
+    assert loaded(DKRON_RETRY_JOIN=text).settings.retry_join == (PODS,)
+
+
+@pytest.mark.parametrize("line", [LINE, HELM])
+def test_lines_between_addresses(line):
+    settings = loaded(DKRON_RETRY_JOIN=f"a b:1, {line},{AWS},c").settings
+    tagged = Lookup("aws", {"tag_key": "a", "tag_value": "b"})
+    assert settings.retry_join == (Address("a", 8946), Address("b", 1), PODS, tagged, Address("c", 8946))
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        json.dumps([LINE]),
+        f"\n  - {LINE}",
+        LINE,
+        "\n  - provider=k8s label_selector=app=dkron,component=server namespace=cron",
+        '|\n  provider=k8s\n  label_selector="app=dkron,component=server"\n  namespace=cron\n',
+    ],
+)
+def test_a_line_in_a_file(tmp_path, value):
+    (tmp_path / "dkron.yml").write_text(f"retry-join: {value}")
+    assert load([], {}, search=[tmp_path]).settings.retry_join == (PODS,)
+
+
+@pytest.mark.parametrize(
+    ("written", "value"),
+    [
+        ("=a", "a"),
+        (" = a", "a"),
+        ('="a \\"b\\" \\\\"', 'a "b" \\'),
+        ("='a+b='", "a+b="),
+        ("=a\\b", "a\\b"),
+        ('=""', ""),
+    ],
+)
+def test_values(written, value):
+    assert parse_line(f"label_selector{written}  provider=k8s")["label_selector"] == value
+
+
+def test_defaults():
+    assert parse_line('provider=k8s namespace=""')["namespace"] == "default"
+    assert (parse_line(AWS)["addr_type"], parse_line(AWS)["service"]) == ("private_v4", "ec2")
+    assert parse_line("provider=mdns service=_dkron._tcp").listening == 5
+
+
+def test_what_dkron_overlooks_gets_a_warning():
+    result = loaded("--retry-join", f"{AWS} regoin=x addr_type=private")
+    assert result.warnings == (
+        "--retry-join: provider=aws: regoin is unknown and has no effect (did you mean region?)",
+        "--retry-join: provider=aws: addr_type must be one of private_v4, public_v4, public_v6: using private_v4",
+    )
+    assert result.settings.lookups[0]["addr_type"] == "private_v4"
+
+
+@pytest.mark.parametrize(
+    ("line", "message"),
+    [
+        ("provider=linode", "provider=linode is not supported: use one of aws, azure, digitalocean, gce, hetzner, k8s"),
+        ("provider=scaleway", "or write a DNS name that has the addresses of the servers"),
+        ("provider=k8s label_selector=a=b,c=d", "a line has no provider: write provider=NAME"),
+        ('provider=k8s namespace="a', "option 2 of a provider's line can't be read"),
+        ('provider=k8s namespace="\\q"', "option 2 of a provider's line can't be read"),
+        ("provider=k8s provider=aws", "is given twice: remove it, or put a comma between two lines"),
+        ("provider=k8s host_network=maybe", "provider=k8s: host_network must be true or false"),
+        ("provider=azure tag_name=a vm_scale_set=b", "write either tag_name and tag_value, or resource_group and"),
+        ("provider=mdns", "provider=mdns: service is missing: add service=VALUE"),
+        ("provider=mdns service=a..b", "service must be a name such as _dkron._tcp"),
+        ("provider=mdns service=a domain=example.com", "domain must be local"),
+        ("provider=mdns service=a timeout=soon", "provider=mdns: timeout: 'soon'"),
+        ("provider=mdns service=a v4=false v6=false", "v4 and v6 are both off"),
+    ],
+)
+def test_invalid_lines(line, message):
+    with pytest.raises(ConfigError) as caught:
+        loaded("--retry-join", line)
+    assert message in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    "argv",
+    [
+        ["--retry-join", *f"{AWS} secret_access_key={SECRET}".split()],
+        ["--join", f"secret_access_key={SECRET} {AWS}"],
+        ["--retry-join", f"provider=linode api_token={SECRET}"],
+        ["--retry-join", f"provider=hetzner;api_token={SECRET}"],
+        ["--retry-join", f"provider=hetzner,api_token={SECRET}"],
+        ["--retry-join", f"provider=hetzner api_token {SECRET}"],
+        ["--retry-join", f'provider=hetzner api_token="{SECRET}'],
+        ["--retry-join", f"provider=hetzner location= api_token={SECRET}"],
+    ],
+)
+def test_errors_have_no_secrets(argv):
+    with pytest.raises(ConfigError) as caught:
+        loaded(*argv)
+    assert SECRET not in str(caught.value)
+
+
+def test_settings_and_join_commands_have_no_secrets(tmp_path):
+    line = f"{AWS} access_key_id={SECRET} sesion_token={SECRET} secret_access_key={SECRET} {SECRET}=x"
+    result = loaded("--server", f"--data-dir={tmp_path}", "--bind-addr=127.0.0.1:0", "--retry-join", line)
+    assert len(result.warnings) == 2
+    assert str(result.settings.lookups[0]) == AWS
+    assert SECRET not in repr(result)
+    assert SECRET not in repr(join_command(result.settings, [], "", agent=False))
+
+
+def test_a_changed_secret_needs_a_restart():
+    old, new = (loaded("--retry-join", f"provider=hetzner api_token={token}").settings for token in "ab")
+    assert changes(old, new) == (set(), {"retry-join"})
+
+
+@given(st.lists(st.sampled_from([*"\"'=,\\ \n", "provider=k8s", "provider=mdns", " service=", " timeout=", "a", "1"])))
+def test_any_text_gives_settings_or_an_error(parts):
+    with contextlib.suppress(ConfigError):
+        loaded(DKRON_RETRY_JOIN="".join(parts))
+
+
+def test_a_line_that_the_shell_has_split():
+    with pytest.raises(ConfigError) as caught:
+        loaded("--retry-join", *LINE.split(), "--server")
+    assert str(caught.value) == "--retry-join: put the provider's whole line in single quotes"

@@ -1,0 +1,38 @@
+"""How long a new server waits for its first attempt to join, with a simulated clock."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+import pytest
+
+from dkronpy.config import Settings
+from dkronpy.replication import joining
+from dkronpy.replication.files import Stage
+from dkronpy.replication.rules import Standing
+
+
+@pytest.mark.parametrize(
+    ("entry", "attempt", "waited"),
+    [("10.0.0.1", 60, 3), ("provider=k8s", 10, 10), ("provider=k8s", 60, 23), ("provider=mdns service=a", 60, 28)],
+)
+async def test_a_new_server_waits_for_its_providers(monkeypatch, entry, attempt, waited):
+    clock = SimpleNamespace(now=0)
+
+    async def pause(_):
+        clock.now += 1
+
+    async def roll_call():
+        return []
+
+    here = SimpleNamespace(
+        settings=Settings.model_validate({"retry_join": [entry]}),
+        me=Standing("a", Stage.NEW),
+        survey=SimpleNamespace(silent=[]),
+        roll_call=roll_call,
+        report=lambda _: None,
+        pause=pause,
+    )
+    monkeypatch.setattr(joining, "time", SimpleNamespace(monotonic=lambda: clock.now))
+    assert not await joining.find_seat(here, lambda: None if clock.now < attempt else "")
+    assert clock.now == waited
