@@ -39,8 +39,9 @@ RETRY: Final = 1.0
 MOST_LEFT_OUT: Final = 100
 LAST_BREATH: Final = 5 * SECOND
 """A fire that was due this long (ns) before Dkron's last write may not have started yet."""
-PACKAGE_DATA = Path("/dkron.data")
+PACKAGE_DATA: Final = Path("/dkron.data")
 """Where the service of Dkron's packages keeps its data."""
+DKRON_1_FILE: Final = "dkron.db"
 
 
 class Successor:
@@ -194,14 +195,19 @@ class Successor:
             warnings.append(
                 f"Dkron still runs on {first_names(remaining)}: these nodes get no jobs until you replace it"
             )
-        if self._wanted and not self._has_data and not self._mirror.jobs and _package_has_data():
-            warnings.append(
-                f"this server has no jobs, and Dkron's are in {PACKAGE_DATA}: stop both, copy {PACKAGE_DATA / 'raft'} "
-                f"to {self._raft} for this server's user, and start again"
-            )
+        if self._wanted and not self._has_data and not self._mirror.jobs and (elsewhere := self._elsewhere()):
+            warnings.append(f"this server has no jobs, and Dkron's are in {elsewhere}")
         if self._has_data and (leftover := self._leftover()) and is_data_dir(self._raft.parent):
             warnings.append(f"{leftover}. To end this warning, move that directory away")
         return warnings
+
+    def _elsewhere(self) -> str:
+        """Return another place where a Dkron has left its data, and how to get them."""
+        hidden = os.path.isdir(PACKAGE_DATA) and not os.access(PACKAGE_DATA, os.X_OK)
+        if hidden or is_data_dir(PACKAGE_DATA):
+            return f"{PACKAGE_DATA}: stop both, copy its raft/ to {self._raft} for this server's user, and start again"
+        file = os.path.abspath(next(iter(self._settings.backend_machine), DKRON_1_FILE))
+        return f"{file}: dkron import boltdb {file} imports them" if os.path.isfile(file) else ""
 
     def _leftover(self) -> str:
         state, command = self._state, f"dkron import dkron {self._raft}"
@@ -216,11 +222,6 @@ class Successor:
 
 def _is_dkron(member: Member) -> bool:
     return "rpc_addr" in member.tags and "dkron_version" not in member.tags
-
-
-def _package_has_data() -> bool:
-    """Whether Dkron's service seems to have run here. Only root may look into its directory."""
-    return is_data_dir(PACKAGE_DATA) if os.access(PACKAGE_DATA, os.X_OK) else os.path.isdir(PACKAGE_DATA)
 
 
 def _unfired_since(data: DkronData, jobs: Sequence[Mapped]) -> dict[str, int]:

@@ -133,6 +133,14 @@ def test_warns_if_dkron_has_run_since(server: Agent) -> None:
     assert "has changes that were not taken over" in warnings(server)
 
 
+def test_a_server_without_jobs_points_to_the_file_of_dkron_1(server: Agent) -> None:
+    file = Path(__file__).parents[1] / "data" / "dkron-v1.2.5.boltdb"
+    server.options += ["--backend=boltdb", f"--backend-machine={file}"]
+    assert f"dkron import boltdb {file}" in warnings(server.start())
+    server.job("own", "true")
+    assert "Dkron" not in warnings(server)
+
+
 @pytest.mark.needs("serf")
 def test_warns_of_a_node_that_still_runs_dkron(agent: Agent, tmp_path: Path) -> None:
     tags = ("-tag", "role=dkron", "-tag", "version=4.0.9", "-tag", f"rpc_addr={HOST}:1")
