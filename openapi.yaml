@@ -1887,7 +1887,14 @@ paths:
       operationId: listJobExecutions
       x-needs: view
       summary: The job's executions, newest first.
+      description: |
+        As in Dkron, these are the executions that run or have ended, and each has a `started_at`: one that failed before its node reported
+        a start has the time when it ended. With `skipped` or `status`, the list is that of `/v1/executions?job=NAME`.
       parameters:
+        - name: skipped
+          in: query
+          description: Also lists fires that were skipped or missed, and runs that have not started yet (`queued`, `dispatched`).
+          schema: {type: boolean, default: false}
         - {$ref: "#/components/parameters/RunId"}
         - {name: group, in: query, description: "As `run_id`.", schema: {type: integer, format: int64, minimum: 1, maximum: 9223372036854775807}}
         - name: status

@@ -19,6 +19,7 @@ from dkronpy.api.shapes import ExecutionShape, execution_shape, text_of, without
 from dkronpy.catalog.job_names import job_name, state_of
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.history.contract import Query
+from dkronpy.history.rules import ENDED
 from dkronpy.history.search import Criteria
 from dkronpy.model.access import Need
 from dkronpy.model.execution import Execution, State
@@ -70,6 +71,8 @@ CLEAR_WAIT: Final = 5.0
 """How many seconds to wait for the leader to delete the executions before responding with 202."""
 DEFAULT_DAYS: Final = 30
 MAX_DAYS: Final = 365
+_STARTED: Final = frozenset((State.RUNNING, *ENDED))
+"""The states of executions that their nodes have started, or tried to."""
 _SORTS: Final[dict[str, Callable[[Execution], Any]]] = {
     "id": lambda e: (e.started or e.group, e.attempt, e.node),
     "started_at": lambda e: (e.started or e.group, e.attempt, e.node),
@@ -121,7 +124,7 @@ class ExecutionRoutes:
     async def of_job(self, request: web.Request) -> web.Response:
         job = request.match_info["job"]
         self._context.job(job)
-        return await self._list(request, job)
+        return await self._list(request, job, started=not present(request, "skipped"))
 
     @needs(Need.VIEW)
     async def of_all(self, request: web.Request) -> web.Response:
@@ -193,7 +196,8 @@ class ExecutionRoutes:
         counts = await self._context.services.history.stats(days, today=today, jobs=jobs)
         return answer(request, StatsShape([DayShape(day.date, day.success, day.failed) for day in counts]))
 
-    async def _list(self, request: web.Request, job: str | None) -> web.Response:
+    async def _list(self, request: web.Request, job: str | None, *, started: bool = False) -> web.Response:
+        """`started`: list what Dkron would, unless the request names states: only executions, each with a start."""
         sort = _SORTS.get(request.query.get("_sort") or "id")
         if sort is None:
             raise invalid(("_sort", f"must be one of {', '.join(_SORTS)}"))
@@ -204,6 +208,8 @@ class ExecutionRoutes:
         tail = output_tail(request, limit)
         criteria = _criteria(request)
         query = _query(request, job, self._jobs(request, job, with_output=bool(criteria.text)))
+        if started := started and query.states is None:
+            query = msgspec.structs.replace(query, states=_STARTED)
         cursor = request.query.get("cursor") or None
         executions, cursor = await self._executions.page(query, limit=limit, cursor=cursor, criteria=criteria)
         if "_sort" in request.query or order == "ASC":
@@ -213,7 +219,8 @@ class ExecutionRoutes:
             headers["X-Total-Count"] = str(await self._executions.count(query))
         if cursor is not None:
             headers["X-Next-Cursor"] = cursor
-        return answer(request, await listed(self._context, request, executions, tail), headers=headers)
+        shapes = await listed(self._context, request, executions, tail)
+        return answer(request, list(map(_with_start, shapes)) if started else shapes, headers=headers)
 
     def _jobs(self, request: web.Request, job: str | None, *, with_output: bool) -> frozenset[str] | None:
         """Return the jobs whose runs the caller may see, perhaps with their output, and that have the tags in the
@@ -274,6 +281,11 @@ async def shapes_with_output(
             shape = msgspec.structs.replace(shape, recovered=_recovered(context.services.mirror, execution))
         shapes.append(shape)
     return shapes
+
+
+def _with_start(shape: ExecutionShape) -> ExecutionShape:
+    """Return an execution with a start. If it failed before its node reported one, that is when it ended."""
+    return shape if shape.started_at else msgspec.structs.replace(shape, started_at=shape.finished_at)
 
 
 def _recovered(mirror: Mirror, execution: Execution) -> bool:

@@ -431,7 +431,9 @@ class AsyncClient:
     ) -> AsyncGenerator[Execution,]:
         """Yield the executions of one job, or of all jobs, newest first. `limit` is the most to yield (0: no limit).
 
-        They are fetched as you iterate, `page` at a time. Pages of more than 100 contain less of each output."""
+        Fires that were skipped or missed, and runs that wait, are among them. They are fetched as you iterate, `page`
+        at a time. Pages of more than 100 contain less of each output."""
+        query = {"skipped": "true", **(query or {})} if job else query
         async for item in self._pages(f"{_job(job)}/executions" if job else "/v1/executions", query, limit, page):
             yield item
 

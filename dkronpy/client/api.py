@@ -442,7 +442,9 @@ class Client:
     ) -> Iterator[Execution]:
         """Yield the executions of one job, or of all jobs, newest first. `limit` is the most to yield (0: no limit).
 
-        They are fetched as you iterate, `page` at a time. Pages of more than 100 contain less of each output."""
+        Fires that were skipped or missed, and runs that wait, are among them. They are fetched as you iterate, `page`
+        at a time. Pages of more than 100 contain less of each output."""
+        query = {"skipped": "true", **(query or {})} if job else query
         yield from self._pages(f"{_job(job)}/executions" if job else "/v1/executions", query, limit, page)
 
     def _pages(self, path: str, query: Mapping[str, str] | None, limit: int, page: int) -> Iterator[Any]:

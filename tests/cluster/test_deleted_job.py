@@ -34,7 +34,7 @@ def test_a_recreated_job_shows_no_runs_of_the_deleted_one(make_agent: Callable[.
         until(lambda: agent.get("/v1/jobs/report")["success_count"] == 1, 60, "it runs without its history")
 
         database.start()
-        paths = ("/v1/jobs/report/executions", "/v1/executions", "/v1/executions?output=DKRON")
+        paths = ("/v1/jobs/report/executions?skipped=true", "/v1/executions", "/v1/executions?output=DKRON")
         seen: set[str] = set()
 
         def settled() -> bool:

@@ -13,7 +13,7 @@ def test_a_late_report_replaces_the_missed_fire(agent: Agent) -> None:
     assert agent.call("POST", "/v1/jobs", job).status == 201
 
     def runs() -> list[dict[str, Any]]:
-        return [run for run in agent.get("/v1/jobs/job/executions") if run["state"] != "queued"]
+        return [run for run in agent.get("/v1/jobs/job/executions?skipped=true") if run["state"] != "queued"]
 
     missed = until(runs, 60, "a fire is missed")[-1]
     assert (missed["state"], missed["reason"]) == ("missed", "no_report")

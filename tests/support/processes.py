@@ -266,11 +266,12 @@ class Agent:
         return self.post(f"/v1/jobs/{name}", body or None)["run"]["group"]
 
     def executions(self, name: str, query: str = "") -> list[Any]:
-        """Return all executions of a job, oldest first."""
+        """Return all executions of a job, and its fires that did not run, oldest first."""
+        wanted = f"skipped=true&limit=500&output_size_limit=0{query}"
         found: list[Any] = []
         cursor = ""
         while True:
-            answer = self.call("GET", f"/v1/jobs/{name}/executions?limit=500&output_size_limit=0{query}{cursor}")
+            answer = self.call("GET", f"/v1/jobs/{name}/executions?{wanted}{cursor}")
             assert answer.status == 200, answer.body
             found += answer.json
             following = answer.headers["X-Next-Cursor"]

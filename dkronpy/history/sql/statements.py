@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final
 import msgspec
 
 from dkronpy.history.contract import AuditLog, AuditQuery, Found
-from dkronpy.history.rules import bounds, parts_of
+from dkronpy.history.rules import ENDED, bounds, parts_of
 from dkronpy.model.activity import Action, AuditEntry
 from dkronpy.model.execution import State
 
@@ -215,7 +215,7 @@ def count_statement(sql: SqlConnection, query: Query) -> Statement:
     if states is None and (ranged or query.jobs is not None):
         states = frozenset(State)  # in the index, the state comes before the group
     if states is not None:
-        conditions.append("state IN (" + ", ".join(f"'{state}'" for state in sorted(states)) + ")")
+        conditions.append(_in_states(states))
     if not conditions:
         return "SELECT count(*) FROM execution", parameters
     return f"SELECT count(*) FROM execution{index} WHERE {' AND '.join(conditions)}", parameters
@@ -238,6 +238,10 @@ def _conditions(sql: SqlConnection, query: Query, number: int = 0) -> tuple[list
     return conditions, parameters
 
 
+def _in_states(states: Collection[State]) -> str:
+    return "state IN (" + ", ".join(f"'{state}'" for state in sorted(states)) + ")"
+
+
 def _index(query: Query) -> str | None:
     """Return the index to use; None for the primary key. Without statistics, planners prefer the primary key's range to
     an index with more equalities."""
@@ -245,7 +249,8 @@ def _index(query: Query) -> str | None:
         return "by_node" if query.job is None else "by_job_node"
     if query.job is None:
         return "by_state"
-    return None if query.states is None else "by_job_state"
+    most = query.states is None or query.states.issuperset(ENDED)  # fires that did not run are merged, so they are few
+    return None if most else "by_job_state"
 
 
 def _page(sql: SqlConnection, query: Query, columns: str, range_: str, parameters: Parameters) -> Statement:
@@ -260,6 +265,8 @@ def _page(sql: SqlConnection, query: Query, columns: str, range_: str, parameter
         values |= named
         index = _index(part)
         hint = "" if index is None else sql.hint(index)
+        if index is None and part.states is not None:
+            general.append(_in_states(part.states))
         for state in sorted(part.states or State) if index else [None]:
             conditions = [*general, *([f"state = '{state}'"] if state else []), range_]
             selects.append(f"SELECT {columns} FROM execution{hint} WHERE {' AND '.join(conditions)}")

@@ -103,7 +103,7 @@ class Dashboard:
         group = self.server.call("POST", f"/v1/jobs/{quote(name)}/run")["run"]["group"]
 
         def started() -> str | None:
-            found = self.server.call("GET", f"/v1/jobs/{quote(name)}/executions?group={group}&output_size_limit=0")
+            found = self.server.call("GET", f"/v1/executions?job={quote(name)}&group={group}&output_size_limit=0")
             return next((run["id"] for run in found if run["started_at"]), None)
 
         return until(started, 60, f"{name} runs")

@@ -127,7 +127,7 @@ def test_act_on_a_job_in_its_row(dashboard: Dashboard) -> None:
     assert browser.violations() == []
     browser.click('button[aria-label="End row-one"]')
     browser.click("dialog button", "End")
-    runs = "/v1/jobs/row-one/executions?output_size_limit=0"
+    runs = "/v1/jobs/row-one/executions?skipped=true&output_size_limit=0"
     until(lambda: dashboard.server.call("GET", runs)[0]["state"] == "killed", 60, "the run is killed")
     browser.script(
         "const place = document.querySelector('td.schedule').getBoundingClientRect();"

@@ -25,7 +25,7 @@ def ended(dashboard: Dashboard, job: str, count: int = 1) -> list[dict[str, Any]
     """Wait until a job has this many executions that have ended, and return them."""
 
     def found() -> list[dict[str, Any]] | None:
-        executions = dashboard.server.call("GET", f"/v1/jobs/{job}/executions")
+        executions = dashboard.server.call("GET", f"/v1/jobs/{job}/executions?skipped=true")
         return executions if len([one for one in executions if one["finished_at"]]) >= count else None
 
     return until(found, 60, f"{count} executions of {job} have ended")

@@ -46,7 +46,7 @@ def test_find_out_why_a_job_did_not_run(dashboard: Dashboard) -> None:
     browser, server = dashboard.browser, dashboard.server
     dashboard.job("story-train", schedule="@every 2s", tags={"gpu": "yes"})
     try:
-        until(lambda: server.call("GET", "/v1/jobs/story-train/executions"), 60, "a fire is skipped")
+        until(lambda: server.call("GET", "/v1/jobs/story-train/executions?skipped=true"), 60, "a fire is skipped")
         dashboard.open("/")
         hand = Hand(browser)
         hand.click("nav a", "Jobs")

@@ -40,7 +40,7 @@ def filled(_shared: Dashboard) -> Generator[Dashboard]:
 
 def newest(dashboard: Dashboard, job: str) -> str:
     """Return the id of the job's newest execution."""
-    path = f"/v1/jobs/{job}/executions?output_size_limit=0"
+    path = f"/v1/jobs/{job}/executions?skipped=true&output_size_limit=0"
     return until(lambda: dashboard.server.call("GET", path), 60, f"{job} has executions")[0]["id"]
 
 

@@ -32,7 +32,7 @@ def test_upgrading_an_agent_loses_no_fires(cluster: Cluster) -> None:
     agent.signal(signal.SIGTERM)
     agent.wait(30)
     time.sleep(AWAY)
-    waiting = server.call("GET", "/v1/jobs/only/executions?limit=1")[0]
+    waiting = server.call("GET", "/v1/jobs/only/executions?skipped=true&limit=1")[0]
     assert (waiting["state"], waiting["error"]) == ("queued", f"{agent.name} is away")
     told = server.call("GET", f"/v1/jobs/only/explain?at={waiting['fire_time']}")
     assert (told["verdict"], f"{agent.name} is away" in told["explanation"]) == ("waiting", True)

@@ -21,7 +21,7 @@ def test_a_drained_node_gets_no_new_runs(make_cluster: Callable[..., Cluster]) -
     cluster.add_jobs(1, tags=({"node": agent},))
 
     def newest(state: str) -> dict[str, Any] | None:
-        found = [e for e in cluster.any().call("GET", "/v1/jobs/job0/executions") if e["state"] == state]
+        found = cluster.any().call("GET", f"/v1/jobs/job0/executions?status={state}")
         return found[0] if found else None
 
     until(lambda: newest("success"), 60, "the agent runs the job")

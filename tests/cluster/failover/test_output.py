@@ -35,7 +35,7 @@ def _create(cluster: Cluster, name: str, command: str, node: ClusterNode) -> Non
 
 def _the_execution(cluster: Cluster, name: str) -> Any:
     """Return the only execution of a job."""
-    found = cluster.any().call("GET", f"/v1/jobs/{name}/executions")
+    found = cluster.any().call("GET", f"/v1/jobs/{name}/executions?skipped=true")
     assert len(found) <= 1
     return found[0] if found else None
 

@@ -40,7 +40,7 @@ def test_a_plain_serf_member_gets_no_jobs(cluster: Cluster, tmp_path: Path) -> N
         cluster.any().call("POST", "/v1/jobs", everywhere | {"executor_config": config})
 
         def ran() -> set[str]:
-            return {e["node_name"] for e in cluster.any().call("GET", "/v1/jobs/everywhere/executions")}
+            return {e["node_name"] for e in cluster.any().call("GET", "/v1/executions?job=everywhere")}
 
         until(lambda: ran() >= {node.name for node in cluster.nodes}, 60, "every node runs it")
         time.sleep(2)

@@ -22,6 +22,7 @@ LISTS = (
     "/v1/executions?output=fine",
     "/v1/executions?status=failed,success,running,skipped",
     "/v1/jobs/job1/executions",
+    "/v1/jobs/job1/executions?skipped=true",
     "/v1/jobs/job1/executions?output=fine",
     f"/v1/jobs/job1/executions?group={NOW + 1}",
 )
@@ -38,8 +39,9 @@ async def shown(api: TestClient) -> list[int]:
     found.append(sorted({int(id.partition("-")[0]) for id in ids}))
     assert found == [found[0]] * len(found)
     assert not await listed(api, LISTS[-1])
-    async with api.get("/v1/jobs/job1/executions") as response:
-        assert response.headers["X-Total-Count"] == str(len(found[0]))
+    for query in ("", "?skipped=true"):
+        async with api.get(f"/v1/jobs/job1/executions{query}") as response:
+            assert response.headers["X-Total-Count"] == str(len(found[0]))
     return found[0]
 
 

@@ -148,7 +148,7 @@ async def test_list_filters_sorts_and_pages(node: ApiNode, api: TestClient) -> N
     async def ids(path: str) -> list[str]:
         return [f"{(e['group'] - NOW) // SECOND}.{e['attempt']}{e['node_name'][0]}" for e in await listed(api, path)]
 
-    job = "/v1/jobs/job1/executions"
+    job = "/v1/jobs/job1/executions?skipped=true"
     everything = [
         "9.1n",
         "8.1n",
@@ -165,16 +165,16 @@ async def test_list_filters_sorts_and_pages(node: ApiNode, api: TestClient) -> N
         "0.1n",
     ]
     assert await ids(job) == everything
-    assert await ids(f"{job}?status=failed,queued") == ["3.2n", "2.1o"]
-    assert await ids(f"{job}?node=other") == ["2.2o", "2.1o"]
-    assert await ids(f"{job}?group={groups[3]}") == ["3.2n", "3.1n"]
-    assert await ids(f"{job}?since=2026-11-18T11:06:48Z") == ["9.1n", "8.1n"]
-    assert await ids(f"{job}?until=2026-11-18T12:06:41%2B01:00") == ["1.1n", "0.1n"]
+    assert await ids(f"{job}&status=failed,queued") == ["3.2n", "2.1o"]
+    assert await ids(f"{job}&node=other") == ["2.2o", "2.1o"]
+    assert await ids(f"{job}&group={groups[3]}") == ["3.2n", "3.1n"]
+    assert await ids(f"{job}&since=2026-11-18T11:06:48Z") == ["9.1n", "8.1n"]
+    assert await ids(f"{job}&until=2026-11-18T12:06:41%2B01:00") == ["1.1n", "0.1n"]
     assert await ids("/v1/executions?job=job2") == ["5.1n"]
     assert len(await ids("/v1/executions")) == 14
     for limit in (1, 2, 3, 5, 12, 13, 14):
         pages: list[list[str]] = []
-        query = f"{job}?limit={limit}"
+        query = f"{job}&limit={limit}"
         while query:
             async with api.get(query) as response:
                 assert response.headers["X-Total-Count"] == "13"
@@ -182,7 +182,7 @@ async def test_list_filters_sorts_and_pages(node: ApiNode, api: TestClient) -> N
                     [f"{(e['group'] - NOW) // SECOND}.{e['attempt']}{e['node_name'][0]}" for e in await response.json()]
                 )
                 cursor = response.headers.get("X-Next-Cursor")
-            query = f"{job}?limit={limit}&cursor={cursor}" if cursor else ""
+            query = f"{job}&limit={limit}&cursor={cursor}" if cursor else ""
         assert [len(page) for page in pages[:-1]] == [limit] * (len(pages) - 1)
         assert [id for page in pages for id in page] == everything
     for query, field in (
@@ -190,7 +190,7 @@ async def test_list_filters_sorts_and_pages(node: ApiNode, api: TestClient) -> N
         ("since=x", "since"), ("group=x", "group"), ("_sort=x", "_sort"), ("_order=x", "_order"),
         ("output_size_limit=-1", "output_size_limit"),
     ):  # fmt: skip
-        await problem(await api.get(f"{job}?{query}"), 400, field)
+        await problem(await api.get(f"{job}&{query}"), 400, field)
 
 
 async def test_sort_parameters_of_dkrons_dashboard(node: ApiNode, api: TestClient) -> None:
@@ -402,6 +402,47 @@ async def test_stats(node: ApiNode, api: TestClient) -> None:
         await problem(await api.get(f"/v1/stats?days={days}"), 400, "days")
 
 
+async def pages(api: TestClient, path: str) -> tuple[list[list[str]], set[str]]:
+    """Return the states on each page of a list, and the totals that the pages state."""
+    states: list[list[str]] = []
+    totals: set[str] = set()
+    cursor: str | None = ""
+    while cursor is not None:
+        async with api.get(f"{path}&cursor={cursor}") as response:
+            states.append([execution["state"] for execution in await response.json()])
+            totals.add(response.headers["X-Total-Count"])
+            cursor = response.headers.get("X-Next-Cursor")
+    return states, totals
+
+
+async def test_a_job_lists_what_has_not_started_only_on_request(node: ApiNode, api: TestClient) -> None:
+    await create(api)
+    await node.finish(Execution("job1", NOW, state=State.MISSED, reason="no_target", decided=NOW))
+    await node.finish(ran(NOW + 1))
+    await node.finish(Execution("job1", NOW + 2, state=State.SKIPPED, reason="overlap", decided=NOW))
+    await node.finish(ran(NOW + 3, State.FAILED))
+    await node.fly(ran(NOW + 4, State.RUNNING))
+    await node.fly(Execution("job1", NOW + 5, 1, NODE, State.DISPATCHED))
+    await node.fly(Execution("job1", NOW + 6, state=State.QUEUED, reason="overlap"))
+
+    path = "/v1/jobs/job1/executions?limit=2"
+    for query in ("", "&skipped=false", "&status="):
+        assert await pages(api, path + query) == ([["running", "failed"], ["success"]], {"3"})
+    everything = [["queued", "dispatched"], ["running", "failed"], ["skipped", "success"], ["missed"]]
+    assert await pages(api, f"{path}&skipped=true") == (everything, {"7"})
+    assert await pages(api, "/v1/executions?job=job1&limit=2") == (everything, {"7"})
+    assert await pages(api, f"{path}&status=missed,queued") == ([["queued", "missed"]], {"2"})
+    assert [run["state"] for run in await listed(api, f"{path}&trigger=schedule")] == ["running", "failed"]
+
+
+async def test_a_failure_without_a_start_has_one_for_monitors(node: ApiNode, api: TestClient) -> None:
+    await create(api)
+    await node.finish(Execution("job1", NOW, 1, NODE, State.LOST, decided=NOW, finished=NOW + SECOND))
+    (lost,) = await listed(api, "/v1/jobs/job1/executions")
+    assert lost["started_at"] == lost["finished_at"] == "2026-11-18T11:06:41Z"
+    assert await listed(api, "/v1/jobs/job1/executions?skipped=true") == [lost | {"started_at": None}]
+
+
 async def test_a_record_of_several_skipped_fires(node: ApiNode, api: TestClient) -> None:
     await create(api)
     missed = Execution(
@@ -415,7 +456,7 @@ async def test_a_record_of_several_skipped_fires(node: ApiNode, api: TestClient)
         decided=NOW,
     )
     await node.finish(missed)
-    (found,) = await listed(api, "/v1/jobs/job1/executions")
+    (found,) = await listed(api, "/v1/jobs/job1/executions?skipped=true")
     assert (found["id"], found["count"], found["last_fire_time"]) == (f"{NOW}-0", 10, "2026-11-18T11:08:10Z")
     async with api.get(f"/v1/jobs/job1/executions/{NOW}-0") as response:
         assert await response.json() == found

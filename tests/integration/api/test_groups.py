@@ -52,6 +52,6 @@ async def test_shows_running_and_queued_jobs_of_a_group(node: ApiNode, api: Test
     assert (db["max"], [use["group"] for use in db["running"]]) == (1, [NOW])
     assert [use["group"] for use in db["waiting"]] == [use["group"] for use in other["waiting"]] == [NOW + 1]
     assert other["running"] == []
-    async with api.get("/v1/jobs/job1/executions") as response:
+    async with api.get("/v1/jobs/job1/executions?skipped=true") as response:
         states = [(execution["state"], execution["reason"]) for execution in await response.json()]
     assert states == [("queued", "group_full"), ("running", "")]

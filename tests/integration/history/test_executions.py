@@ -9,6 +9,7 @@ import msgspec
 import pytest
 
 from dkronpy.history.contract import DayCount, History, Query, decode_cursor
+from dkronpy.history.rules import ENDED
 from dkronpy.model.execution import Execution, State, Trigger
 from tests.integration.history.conftest import DAY, SECOND, T0, idle, piece, ran
 
@@ -128,7 +129,7 @@ async def test_every_query_is_sorted_and_paged(history: History) -> None:
     conditions = itertools.product(
         (None, "a", "b"),
         (None, T0 + 2),
-        (None, frozenset({State.SUCCESS}), frozenset({State.FAILED, State.MISSED, State.RUNNING})),
+        (None, frozenset({State.SUCCESS}), frozenset({State.FAILED, State.MISSED, State.RUNNING}), frozenset(ENDED)),
         (None, "n2", ""),
         ((None, None), (T0 + 1, T0 + 4)),
         (None, frozenset({"a-b", "b", "none"})),

@@ -301,7 +301,7 @@ def test_filters_of_the_execution_list(dkron: Dkron, server: FakeServer) -> None
     )
     query = server.requests[0].query
     assert (query.pop("tags[role]"), query.pop("tags[a]"), query.pop("output")) == ("db:1", "b", "disk full")
-    assert (query.pop("exit_code"), query.pop("trigger")) == ("1,137", "manual")
+    assert (query.pop("exit_code"), query.pop("trigger"), query.pop("skipped")) == ("1,137", "manual", "true")
     since = datetime.fromisoformat(query.pop("since"))
     assert timedelta(0) <= datetime.now(UTC) - since - timedelta(hours=2) < timedelta(minutes=1)
     assert query == {"status": "failed,lost", "node": "n1", "group": "5", "limit": "7", "until": "2026-11-21T11:00:00Z"}

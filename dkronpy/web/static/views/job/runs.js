@@ -19,7 +19,7 @@ export function JobRuns({ job, beat, allows }) {
   return html`<div class="filters"><${PeriodFilter} /><${StateFilter} /><${DelayFilter} /><span class="grow"></span>
       ${allows('run') && scheduled && html`<button type="button" class="button" onClick=${() => setAsking(true)}>Backfill…</button>`}</div>
     <${Backfill} job=${job} beat=${beat} mayRun=${allows('run')} />
-    <${RunPages} path=${jobPath(job.name, 'executions')} query=${{ status, late, time: period() }} beat=${beat} zone=${job.timezone} />
+    <${RunPages} path=${jobPath(job.name, 'executions')} query=${{ skipped: true, status, late, time: period() }} beat=${beat} zone=${job.timezone} />
     ${asking && html`<${BackfillDialog} job=${job} onClose=${() => setAsking(false)} />`}`;
 }
 

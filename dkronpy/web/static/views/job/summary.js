@@ -19,7 +19,7 @@ const JobHistory = lazy(() => import('../later/job-history.js'), 'JobHistory');
 const Markdown = lazy(() => import('../later/markdown.js'), 'Markdown');
 
 export function JobSummary({ job, beat, allows }) {
-  const runs = useLoad((signal) => get(jobPath(job.name, 'executions'), { limit: 5, output_size_limit: 0, last_line: true }, { signal }), [job.name, beat]);
+  const runs = useLoad((signal) => get(jobPath(job.name, 'executions'), { skipped: true, limit: 5, output_size_limit: 0, last_line: true }, { signal }), [job.name, beat]);
   return html`<div class="stack">
     <${Notes} job=${job} />
     <div class="halves">
