@@ -1180,6 +1180,9 @@ paths:
       operationId: createJob
       x-needs: edit
       summary: Create or replace a job. A replaced job keeps its counters and dependents.
+      description: |
+        Values that Dkron takes although they are invalid, such as null for an option, are ignored or amended, and named in `warnings`.
+        With `If-Match` or `If-None-Match`, they are errors. The same holds for PUT and PATCH.
       parameters:
         - {$ref: "#/components/parameters/Take"}
         - {$ref: "#/components/parameters/RunOnCreate"}
@@ -3380,7 +3383,7 @@ components:
           description: The tags that a node must have to run the job. `VALUE:COUNT` picks COUNT of these nodes.
         metadata:
           type: object
-          additionalProperties: {type: string, maxLength: 1000}
+          additionalProperties: {type: string, maxLength: 100000}
           maxProperties: 100
           nullable: true
         retries: {type: integer, maximum: 100, minimum: 0, nullable: true}

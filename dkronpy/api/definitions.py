@@ -19,15 +19,16 @@ from dkronpy.model.dependency import LoopError, ancestors, generations
 from dkronpy.model.environment import OPTIONS, env_mistakes, parse_environment, secrets_in
 from dkronpy.model.fields import SpecError
 from dkronpy.model.job import Job, parse_job
-from dkronpy.model.member import split_count
+from dkronpy.model.member import selects_none, split_count
 from dkronpy.model.notification import OWNER
 from dkronpy.model.options import OptionType, boolean, option_types
-from dkronpy.model.processors import check
+from dkronpy.model.processors import PROCESSORS, check
 from dkronpy.model.scalars import text_of
 from dkronpy.model.shell import SHELL, lookalike, shell_syntax
 from dkronpy.model.units import parse_bytes
 from dkronpy.planning.exclusions import blackout_spans
 from dkronpy.planning.fires import compiled, first_after
+from dkronpy.planning.leniency import lenient, with_plain_keys
 from dkronpy.schedule import Schedule, ScheduleError
 from dkronpy.schedule.mistakes import schedule_mistakes
 from dkronpy.schedule.zones import with_offsets
@@ -51,18 +52,25 @@ def checked_job(
     secrets: Container[str] | None = None,
     parents: Callable[[Job], Iterable[JobError]] = lambda _: (),
     restoring: bool = False,
+    tolerant: bool = False,
 ) -> Job:
     """Return the job that a decoded JSON object describes.
 
     `old` is the current job of that name. An unchanged schedule may be in the past, a new one may not. If `calendars`,
     `channels` or `secrets` are given, the job may only name these. `parents` returns what is wrong with the job's
-    parents. Processors must be valid, except those of `old` and, when `restoring`, those of a backup or another system.
+    parents. Processors and the executor's options must be valid, except those of `old`. If `tolerant`, as for a
+    request to Dkron, only the processors of packages must, and the executor only if the job has options for it.
+
+    When `restoring` a backup or another system's job, everything that Dkron could store is taken (`lenient`), even if
+    its runs will fail. Only an unknown executor is not.
 
     Raises SpecError with every problem."""
-
+    if restoring and isinstance(data, dict):
+        data, _ = lenient(with_plain_keys(data), stored=True)
     data, unreadable = _with_offsets(data)
 
     def further(job: Job) -> Iterator[tuple[str, str]]:
+        yield from _executor_errors(job, old, tolerant=tolerant, restoring=restoring)
         schedule, errors = timing(job)
         yield from dict.fromkeys((*unreadable, *errors))  # an unknown time zone is in both
         unchanged = old is not None and _timing(old) == _timing(job)
@@ -73,9 +81,8 @@ def checked_job(
             yield from ((field, no_secret(name)) for field, name in used_by(job) if name not in secrets)
         yield from ((error.field, str(error)) for error in parents(job))
         if job.processors and not restoring:
-            yield from check(
-                {n: new for n, new in job.processors.items() if old is None or old.processors.get(n) != new}
-            )
+            changed = {n: new for n, new in job.processors.items() if old is None or old.processors.get(n) != new}
+            yield from check({n: new for n, new in changed.items() if not tolerant or n in PROCESSORS.known})
         for tag, value in job.tags.items():
             try:
                 split_count(value)
@@ -86,6 +93,16 @@ def checked_job(
     if len(msgspec.json.encode(job)) > MAX_JOB:
         raise SpecError([("", f"the job is too large: at most {MAX_JOB} bytes are allowed")])
     return job
+
+
+def _executor_errors(job: Job, old: Job | None, *, tolerant: bool, restoring: bool) -> executors.Problems:
+    """Return what is wrong with the executor and its options, unless the job is stored although its runs will fail."""
+    if old is not None and (old.executor, old.executor_config) == (job.executor, job.executor_config):
+        return []
+    excused = restoring or (tolerant and not job.executor_config)
+    if excused and (not job.executor or executors.find(job.executor)):
+        return []
+    return executors.check(job.executor, job.executor_config)
 
 
 def _with_offsets(data: object) -> tuple[object, list[tuple[str, str]]]:
@@ -130,9 +147,13 @@ def _without(job: Job, field: str) -> Job:
 
 
 def warnings_of(job: Job) -> list[tuple[str, str]]:
-    """Return likely mistakes in a valid job, as (field, message with the fix)."""
+    """Return likely mistakes in a job that can be stored, as (field, message with the fix)."""
     warnings = schedule_mistakes(job)
+    nowhere = "has the count 0, which selects no node, so the job never runs: write a count from 1, or set disabled"
+    warnings += [(f"tags.{key}", nowhere) for key, tag in job.tags.items() if selects_none(tag)]
     config = job.executor_config
+    if problems := executors.failures(job.executor, config):
+        return [*warnings, *problems]
     allowed = OPTIONS.get(job.executor, config)
     misplaced = [option for option, text in config.items() if option not in allowed and secrets_in(text)]
     warnings += [(f"executor_config.{o}", f"can't have secrets: use them in {' or '.join(allowed)}") for o in misplaced]

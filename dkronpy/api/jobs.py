@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from functools import partial
 from operator import itemgetter
 from typing import Any, Final
 from urllib.parse import quote
@@ -16,17 +17,31 @@ from dkronpy.api.context import Context
 from dkronpy.api.definitions import checked_job, merged, name_in, warnings_of
 from dkronpy.api.folders import folders_by, selected
 from dkronpy.api.job_json import NEVER, unhurried
-from dkronpy.api.requests import etag, expected_revision, integer, json_body, json_object, present
+from dkronpy.api.requests import (
+    as_object,
+    decode_as_go,
+    etag,
+    expected_revision,
+    integer,
+    is_conditional,
+    json_object,
+    present,
+    read_body,
+)
 from dkronpy.api.shapes import JOB_FIELDS, triggered
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.jobs import Written, parent_errors
 from dkronpy.catalog.mirror import Versioned
+from dkronpy.model import processors
 from dkronpy.model.access import Need
+from dkronpy.model.fields import SpecError
 from dkronpy.model.job import Job
+from dkronpy.model.lenient_options import Notes
 from dkronpy.model.parameter import given
 from dkronpy.model.records import TriggerRecord
 from dkronpy.model.requests import TriggerSpec, parse_trigger, to_trigger
-from dkronpy.model.unknown_fields import unknown_fields
+from dkronpy.model.unknown_fields import MAX_FOUND, unknown_fields
+from dkronpy.planning.leniency import lenient, with_plain_keys
 from dkronpy.schedule.zones import with_offsets
 
 _ANSWERED: Final = frozenset((*JOB_FIELDS, "run", "warnings"))
@@ -79,37 +94,37 @@ class JobRoutes:
 
     @needs(Need.EDIT)
     async def create(self, request: web.Request) -> web.Response:
-        data = await json_body(request)
-        return await self._put(request, data, status=201)
+        data, notes = _job_in(await read_body(request))
+        return await self._put(request, data, notes, status=201)
 
     @needs(Need.EDIT)
     async def replace(self, request: web.Request) -> web.Response:
         name = request.match_info["job"]
-        data = await json_object(request)
+        data, notes = _job_in((await read_body(request)) or b"{}")
         _same_name(data, name)
-        return await self._put(request, {**data, "name": name}, status=200)
+        return await self._put(request, {**data, "name": name}, notes, status=200)
 
     @needs(Need.EDIT)
     async def patch(self, request: web.Request) -> web.Response:
         """Merge the body into a job (RFC 7396). If the path has no name, the body names the job, which is created if it
         does not exist."""
-        data = await json_object(request)
+        data, notes = _job_in((await read_body(request)) or b"{}")
         name = request.match_info.get("job")
         if name is None:
             named = name_in(data)
             if named is None or named not in self._context.visibility(request).jobs:
-                return await self._put(request, data, status=201)
+                return await self._put(request, data, notes, status=201)
             name = named
         _same_name(data, name)
         expect = expected_revision(request, self._context.job(name).revision)
-        written = await self._jobs.change(
-            name,
-            lambda job: writable(request, job, self._checked(request, merged(job, data), job)),
-            by=by(request),
-            expect=expect,
-            take=present(request, "take"),
-        )
-        return self._written(request, written, status=200, data=data)
+        amended = Notes()
+
+        def change(old: Job) -> Job:
+            job, amended[:] = self._checked(request, merged(old, data), old)
+            return writable(request, old, job)
+
+        written = await self._jobs.change(name, change, by=by(request), expect=expect, take=present(request, "take"))
+        return self._written(request, written, status=200, warnings=_warnings(written, data, notes + amended))
 
     @needs(Need.EDIT)
     async def delete(self, request: web.Request) -> web.Response:
@@ -148,12 +163,13 @@ class JobRoutes:
         body = _with_warnings(body, unknown_fields(TriggerSpec, data))
         return answer_bytes(request, body, headers={"Location": request.path})
 
-    async def _put(self, request: web.Request, data: Any, *, status: int) -> web.Response:
+    async def _put(self, request: web.Request, data: dict[str, Any], notes: Notes, *, status: int) -> web.Response:
         """Create or replace a job. Responds with 201 if it is new, and with `status` if it was replaced."""
         stored = self._context.visibility(request).jobs.get(name_in(data) or "")
         expect = expected_revision(request, 0 if stored is None else stored.revision)
         old = None if stored is None else stored.value
-        job = writable(request, old, self._checked(request, data, old))
+        job, amended = self._checked(request, data, old)
+        job = writable(request, old, job)
         run = "?" in request.raw_path and present(request, "runoncreate")
         if run:
             given(job.parameters, {}, {})
@@ -166,11 +182,14 @@ class JobRoutes:
             take=take,
             check=lambda current: current is old or writable(request, current, job),
         )
-        return self._written(request, written, status=201 if written.created else status, data=data)
+        warnings = _warnings(written, data, notes + amended)
+        return self._written(request, written, status=201 if written.created else status, warnings=warnings)
 
-    def _checked(self, request: web.Request, data: object, old: Job | None) -> Job:
-        return checked_job(
-            data,
+    def _checked(self, request: web.Request, data: dict[str, Any], old: Job | None) -> tuple[Job, Notes]:
+        """Return the job, and what was ignored or changed because Dkron takes it. Programs for Dkron send no
+        conditional requests, but the dashboard and the command line do: these get errors instead."""
+        checked = partial(
+            checked_job,
             now=self._now(),
             old=old,
             calendars=self._context.calendars,
@@ -178,15 +197,24 @@ class JobRoutes:
             secrets=self._context.usable_secrets(request),
             parents=lambda job: parent_errors(self._mirror, job, self._context.visibility(request).sees_parent),
         )
+        try:
+            return checked(data), []
+        except SpecError:
+            if is_conditional(request):
+                raise
+        data, notes = lenient(data)
+        job = checked(data, tolerant=True)
+        return job, notes + processors.check(job.processors)
 
-    def _written(self, request: web.Request, written: Written, *, status: int, data: object = None) -> web.Response:
-        """Respond with the job, the run that was triggered for it, and warnings about the `data` in the request."""
+    def _written(
+        self, request: web.Request, written: Written, *, status: int, warnings: Sequence[tuple[str, str]] = ()
+    ) -> web.Response:
+        """Respond with the job, the run that was triggered for it, and warnings."""
         stored = written.job
         body = self._context.job_body(request, stored)
         if written.group is not None:
             body = _with_run(body, written.group)
-        if data is not None:
-            body = _with_warnings(body, unknown_fields(Job, data, _ANSWERED) + warnings_of(stored.value))
+        body = _with_warnings(body, warnings)
         headers = {"Location": f"/v1/jobs/{quote(stored.value.name)}", "ETag": etag(stored.revision)}
         return answer_bytes(request, body, status=status, headers=headers)
 
@@ -232,12 +260,24 @@ def _with_run(body: bytes, group: int) -> bytes:
     return b'%b,"run":%b}' % (body[:-1], encode(triggered(group)))
 
 
-def _with_warnings(body: bytes, found: list[tuple[str, str]]) -> bytes:
+def _job_in(raw: bytes) -> tuple[dict[str, Any], Notes]:
+    """Return the JSON object in a body, and what was ignored in it. Raises Problem 400."""
+    data, notes = decode_as_go(raw)
+    return with_plain_keys(as_object(data)), notes
+
+
+def _warnings(written: Written, data: dict[str, Any], notes: Notes) -> Notes:
+    """Return the warnings about a request's `data` and the job that it has become. An unknown field gets only one."""
+    unknown = unknown_fields(Job, data, _ANSWERED)
+    fields = dict(unknown)
+    return [*unknown, *[note for note in notes if note[0] not in fields][:MAX_FOUND], *warnings_of(written.job.value)]
+
+
+def _with_warnings(body: bytes, warnings: Sequence[tuple[str, str]]) -> bytes:
     """Add warnings to a job's JSON if there are any."""
-    if not found:
+    if not warnings:
         return body
-    warnings = msgspec.json.encode([FieldError(*each) for each in found])
-    return b'%b,"warnings":%b}' % (body[:-1], warnings)
+    return b'%b,"warnings":%b}' % (body[:-1], msgspec.json.encode([FieldError(*each) for each in warnings]))
 
 
 def _same_name(data: dict[str, Any], name: str) -> None:

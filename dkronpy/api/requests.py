@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Any, Final
@@ -20,6 +21,8 @@ from dkronpy.web import routes
 MAX_BODY: Final = 1 << 20
 """The most bytes in a request's body. Restores and imports have their own limits."""
 _DECODER: Final = msgspec.json.Decoder(float_hook=Number)
+_ESCAPE: Final = re.compile(r"\\(?:ud[89ab]..\\ud[c-f]..|(?P<half>ud[89a-f][0-9a-f]{2})|.)", re.IGNORECASE)
+"""An escape in a JSON string. `half` is a surrogate without its partner."""
 
 
 def sender(request: web.Request) -> IPv4Address | IPv6Address | None:
@@ -40,17 +43,18 @@ def name_in_path(request: web.Request, part: str) -> str:
         raise invalid(("name", str(error))) from None
 
 
-async def json_body(request: web.Request) -> Any:
-    """Return the decoded JSON body. Ignores the Content-Type. Raises Problem 400 or 413."""
-    return decode(await read_body(request))
-
-
 async def json_object(request: web.Request) -> dict[str, Any]:
-    """Return the decoded body, which must be a JSON object or empty. Raises Problem 400 or 413."""
+    """Return the decoded body, which must be a JSON object or empty. Ignores the Content-Type.
+
+    Raises Problem 400 or 413."""
     raw = await read_body(request)
     if not raw.strip():
         return {}
-    body = decode(raw)
+    return as_object(decode(raw))
+
+
+def as_object(body: object) -> dict[str, Any]:
+    """Return a decoded body if it is a JSON object. Raises Problem 400."""
     if not isinstance(body, dict):
         raise invalid(("", "the body must be a JSON object"))
     return body
@@ -78,6 +82,28 @@ def decode(raw: bytes) -> Any:
             return parse_one(decoded(raw), ".json")
         except FormatError as place:
             raise Problem(400, f"the body is not JSON: {place}") from error
+
+
+def decode_as_go(raw: bytes) -> tuple[Any, list[tuple[str, str]]]:
+    """Decode JSON like `decode`, but take what Go takes: text after the object, and broken characters in it. Also
+    return warnings about these, as (field, message)."""
+    try:
+        return decode(raw), []
+    except Problem as problem:
+        text = raw.decode(errors="replace").strip()
+        text = _ESCAPE.sub(lambda escape: "\ufffd" if escape["half"] else escape[0], text)
+        try:
+            end = json.JSONDecoder().raw_decode(text)[1]
+            data = _DECODER.decode(text[:end])
+        except (ValueError, msgspec.DecodeError, RecursionError):
+            raise problem from None
+        if not isinstance(data, dict):
+            raise
+    flaws = {
+        "the text after the first JSON object is ignored: send only that object": end < len(text),
+        "characters that are not valid UTF-8 are replaced by \ufffd: send UTF-8": "\ufffd" in text[:end],
+    }
+    return data, [("", message) for message, applies in flaws.items() if applies]
 
 
 def integer(request: web.Request, name: str, default: int, *, least: int = 0, most: int = 2**53) -> int:
@@ -157,6 +183,10 @@ def expected_revision(request: web.Request, stored: int) -> int | None:
             raise Problem(412, "the job already exists")
         return 0
     return None
+
+
+def is_conditional(request: web.Request) -> bool:
+    return "If-Match" in request.headers or "If-None-Match" in request.headers
 
 
 def etag(revision: int) -> str:

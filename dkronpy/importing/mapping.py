@@ -5,18 +5,24 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from dkronpy.importing.changes import ChangeKind, ImportChange
 from dkronpy.importing.dkron_schedules import fires, translated
 from dkronpy.importing.dump import Dialect, Dump, Json, dialect_of
 from dkronpy.importing.mapped import Mapped, SourceFires
+from dkronpy.model import executors
 from dkronpy.model.document import written_fields
 from dkronpy.model.job import Job
+from dkronpy.model.member import selects_none
 from dkronpy.model.names import name_for
+from dkronpy.model.option_texts import options_as_text
+from dkronpy.model.options import GO_TRUE
 from dkronpy.model.processors import check
 from dkronpy.model.requests import ENDED, Counters, ExecutionSpec
+from dkronpy.model.scalars import as_switch
 from dkronpy.model.times import parse_rfc3339
+from dkronpy.planning.leniency import lenient, lenient_schedule
 
 # ---- Takes the jobs and executions of another dkronpy server as they are.
 
@@ -57,6 +63,10 @@ _KEPT: Final = (
 _PATTERN: Final = re.compile(r"[\\^$*+?()\[\]{}|]")
 """Marks a tag's value as a regular expression. A dot does not: addresses and versions contain dots."""
 _OVER: Final = frozenset({"success", "failed", "partially_failed"})
+_SWITCHES: Final = ("shell", "tlsNoVerifyPeer", "tlsInsecureSkipVerify")
+"""The options that allow more if they are true."""
+_KINDS: Final = {"tags": ChangeKind.COUNT, "processors": ChangeKind.PROCESSOR, "schedule": ChangeKind.FIELDS}
+"""The kinds of the changes that `lenient` makes, by field."""
 
 
 def mapped(dump: Dump, *, now: int) -> list[Mapped]:
@@ -78,7 +88,7 @@ def mapped(dump: Dump, *, now: int) -> list[Mapped]:
             document, changes = _job(source, dialect, names, now)
             executions = _executions(dump.executions.get(original, ()), original)
             document["status"] = _status(source, dialect, executions)
-            source_fires = None if document.get("parent_job") else _source_fires(source, dialect)
+            source_fires = None if document.get("parent_job") else _source_fires(source, document, dialect)
             schedule = source.get("schedule") or ""
             jobs.append(
                 Mapped(name, document, "Dkron", "", schedule, executions, tuple(changes), source_fires=source_fires)
@@ -88,12 +98,10 @@ def mapped(dump: Dump, *, now: int) -> list[Mapped]:
     return jobs
 
 
-def _source_fires(source: Json, dialect: Dialect) -> SourceFires:
+def _source_fires(source: Json, document: Json, dialect: Dialect) -> SourceFires:
     """Return the job's fires by Dkron's rules."""
-    schedule, timezone = source.get("schedule") or "", source.get("timezone") or ""
-    ahead, starts, expires = (
-        parse_rfc3339(text) if (text := source.get(key)) else 0 for key in ("next", "starts_at", "expires_at")
-    )
+    schedule, timezone = source.get("schedule") or "", document.get("timezone") or ""
+    starts, expires = (parse_rfc3339(text) if (text := document.get(key)) else 0 for key in ("starts_at", "expires_at"))
 
     def read(after: int, count: int) -> list[int]:
         try:
@@ -104,9 +112,9 @@ def _source_fires(source: Json, dialect: Dialect) -> SourceFires:
                 job=str(source["name"]),
                 after=max(after, starts - 1),
                 count=count,
-                next_fire=ahead or None,
+                next_fire=(parse_rfc3339(text) or None) if (text := _text(source, "next")) else None,
             )
-        except ValueError:  # its parent is missing, so Dkron never read the schedule
+        except ValueError:  # its parent is missing, so Dkron never read the schedule, or it fires after 2262
             return []
         return [fire for fire in times if not expires or fire <= expires]
 
@@ -144,16 +152,24 @@ def _job(source: Json, dialect: Dialect, names: frozenset[str], now: int) -> tup
                 schedule, _text(source, "timezone"), dialect, job=original, now=now
             )
         except ValueError as error:
-            raise ValueError(f"schedule: {error}") from error
+            if lenient_schedule(schedule, original) is None:
+                raise ValueError(f"schedule: {error}") from error
+            document["schedule"], changed = schedule, list[ImportChange]()  # `lenient` rewrites it
         changes += changed
     if source.get("executor_config") is not None:
-        document["executor_config"] = _texts(source, "executor_config")
+        document["executor_config"], changed = _config(_texts(source, "executor_config"))
+        changes += changed
     document["tags"], changed = _tags(_texts(source, "tags"), dialect)
     changes += changed
     document["processors"] = {
         processor: {key: _as_text(value) for key, value in _map(config, processor).items() if key != "reporting_node"}
         for processor, config in _map(source.get("processors"), "processors").items()
     }
+    document, notes = lenient(document, stored=True)
+    changes += [
+        ImportChange(_KINDS.get(field.partition(".")[0], ChangeKind.MEANING), f"{field}: {note}")
+        for field, note in (*notes, *_failing(document))
+    ]
     changes += [
         ImportChange(ChangeKind.PROCESSOR, f"{field}: {problem}") for field, problem in check(document["processors"])
     ]
@@ -162,6 +178,23 @@ def _job(source: Json, dialect: Dialect, names: frozenset[str], now: int) -> tup
             ImportChange(ChangeKind.CODES, "without expectCode, every HTTP status was a success; here only 2xx is")
         )
     return document, changes
+
+
+def _config(config: Mapping[str, str]) -> tuple[dict[str, str], list[ImportChange]]:
+    """Return the executor's options without the switches that were off in Dkron but would be on here, such as `yes`."""
+    off = [key for key in _SWITCHES if as_switch(config.get(key)) is True and config[key] not in GO_TRUE]
+    text = "executor_config.{}: Dkron read {!r} as false, so it is left out"
+    changes = [ImportChange(ChangeKind.MEANING, text.format(key, config[key])) for key in off]
+    return {key: value for key, value in config.items() if key not in off}, changes
+
+
+def _failing(document: Json) -> list[tuple[str, str]]:
+    """Return why every run of the job will fail, as (field, message). Only knows the executors that all nodes have."""
+    executor = _text(document, "executor")
+    if executor and executor not in executors.BUILT_IN:
+        return []
+    readable = cast("Json", options_as_text(document)[0])
+    return [*executors.failures(executor, readable.get("executor_config", {}))]
 
 
 def _tags(tags: Mapping[str, str], dialect: Dialect) -> tuple[dict[str, str], list[ImportChange]]:
@@ -187,6 +220,9 @@ def _tags(tags: Mapping[str, str], dialect: Dialect) -> tuple[dict[str, str], li
                     ChangeKind.COUNT, f"tag {key}: Dkron only used the {text!r} of {value!r}, so it becomes {text!r}"
                 )
             )
+        elif rest and dialect is Dialect.V4:  # `lenient` rewrites invalid counts
+            if selects_none(value):
+                changes.append(ImportChange(ChangeKind.COUNT, f"tag {key}: {value!r} selects no node, as in Dkron"))
         elif rest:
             raise ValueError(f"tags.{key}: {value!r} has an invalid count: write a number from 1")
         elif dialect is Dialect.V1 and _PATTERN.search(value):

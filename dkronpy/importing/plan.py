@@ -124,7 +124,7 @@ def _plan(job: Mapped, stored: Job | None, here: FiresHere, *, replace: bool, no
     new: model.Job | None = None
     try:
         if stored is None or not _is_written(job.document, stored):
-            new = checked_job(job.document, now=0, restoring=True)
+            new = checked_job(job.document, now=0, restoring=job.origin in ("Dkron", "dkronpy"))
         if not _COUNTERS.isdisjoint(job.document):
             plan.behind = _is_behind(stored, parse_counters(job.document))
     except SpecError as error:

@@ -85,6 +85,11 @@ def check(executor: str, config: Mapping[str, str]) -> Problems:
     return []
 
 
+def failures(executor: str, config: Mapping[str, str]) -> Problems:
+    """Return the problems of `check` as warnings about a job that is stored with them."""
+    return [(field, f"{problem}; until then, every run fails") for field, problem in check(executor, config)]
+
+
 def _unknown(executor: str) -> str:
     names = (*sorted(known()), EXTERNAL)
     choices = f"write one of {', '.join(names)}"

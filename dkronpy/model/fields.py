@@ -27,7 +27,7 @@ MAX_NAME: Final = 64
 MAX_TEXT: Final = 1000
 """The most characters in short texts and keys."""
 MAX_VALUE: Final = 100_000
-"""The most characters in one value of `executor_config` or `processors`."""
+"""The most characters in one value of `executor_config`, `processors` or `metadata`."""
 MAX_ENTRIES: Final = 100
 """The most entries in a map of strings."""
 MAX_WAIT: Final = parse_duration("3650d")

@@ -5,20 +5,37 @@ RE2 matches in time linear in the length of the text. Python's `re` can take for
 
 from __future__ import annotations
 
+from typing import Protocol
+
 
 class PatternError(ValueError):
     """The expression is invalid or too large."""
 
 
+class Pattern(Protocol):
+    """A compiled expression of RE2 or of Python."""
+
+    @property
+    def pattern(self) -> str: ...
+
+    def search(self, text: str, /) -> object:
+        """Return the first match, or None."""
+
+
 def found(expression: str, text: str) -> bool:
     """Return whether the expression matches anywhere in the text. Raises PatternError."""
+    return compiled(expression).search(text) is not None
+
+
+def compiled(expression: str) -> Pattern:
+    """Raises PatternError."""
     import re2  # on first use: few clusters ever send such a query
 
     options = re2.Options()
     options.log_errors = False
     options.max_mem = 1 << 18  # bytes for each expression; the library keeps the last 128
     try:
-        return re2.compile(expression, options).search(text) is not None
+        return re2.compile(expression, options)
     except re2.error as error:
         reason = error.args[0]
         raise PatternError(reason.decode(errors="replace") if isinstance(reason, bytes) else str(reason)) from error

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import re
 import warnings
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 import msgspec
 
+from dkronpy.model.go_pattern import Pattern, PatternError, compiled
 from dkronpy.model.options import (
     ConfigError,
     Description,
@@ -37,7 +39,7 @@ class HttpConfig(msgspec.Struct, frozen=True, gc=False):
     timeout: int
     codes: tuple[int, ...]
     """Status codes that mean success. Empty: 200 … 299."""
-    pattern: re.Pattern[str] | None
+    pattern: Pattern | None
     """The response's body must contain a match."""
     debug: bool
     verify: bool
@@ -59,7 +61,7 @@ def parse_http(config: Mapping[str, str]) -> HttpConfig:
         headers=reader.read("headers", _headers, ()),
         body=reader.read("body", str, ""),
         timeout=reader.read("timeout", parse_duration, 30 * SECOND),
-        codes=reader.read("expectCode", _codes, ()),
+        codes=reader.read("expectCode", parse_codes, ()),
         pattern=reader.read("expectBody", _pattern, None),
         debug=reader.read("debug", boolean, False),
         verify=not reader.read("tlsNoVerifyPeer", boolean, False),
@@ -96,7 +98,8 @@ def _headers(text: str) -> tuple[tuple[str, str], ...]:
     return tuple(headers)
 
 
-def _codes(text: str) -> tuple[int, ...]:
+def parse_codes(text: str) -> tuple[int, ...]:
+    """Read status codes separated by commas. Raises ValueError."""
     codes = [code.strip() for code in text.split(",") if code.strip()]
     for code in codes:
         if not (code.isascii() and code.isdigit() and len(code) == 3):
@@ -104,14 +107,16 @@ def _codes(text: str) -> tuple[int, ...]:
     return tuple(map(int, codes))
 
 
-def _pattern(text: str) -> re.Pattern[str]:
-    fix = "write a regular expression that Python's re reads"
+def _pattern(text: str) -> Pattern:
+    fix = "write a regular expression as in Python or Go"
     if len(text) > _LONGEST_PATTERN:
         raise ValueError(f"is longer than {_LONGEST_PATTERN} characters: {fix} of at most that length")
     try:
         with warnings.catch_warnings(action="ignore"):  # a later Python may read the pattern differently
             return re.compile(text)
     except (re.error, OverflowError, RecursionError) as error:
+        with suppress(PatternError):
+            return compiled(text)  # what only Go reads, such as \p{L}
         raise ValueError(f"is not a regular expression ({error}): {fix}") from None
 
 

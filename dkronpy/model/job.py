@@ -20,7 +20,7 @@ from dkronpy.model.checks import CheckStatus
 from dkronpy.model.dependency import Dependency, Parent
 from dkronpy.model.document import READ_ONLY, Document
 from dkronpy.model.execution import ParentRun
-from dkronpy.model.executors import EXTERNAL, check
+from dkronpy.model.executors import EXTERNAL
 from dkronpy.model.fields import (
     CHOICE,
     MAX_ENTRIES,
@@ -185,7 +185,7 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     disabled: bool = False
     tags: Texts = {}
     """The tags that a node must have to run the job. `VALUE:COUNT` picks COUNT of these nodes."""
-    metadata: Texts = {}
+    metadata: Values = {}
     retries: Annotated[int, Field(ge=0, le=MAX_RETRIES)] = 0
     retry: Retry = Retry()
     parent_job: Text = ""
@@ -265,7 +265,8 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
 
 def parse_job(data: object, further: Callable[[Job], Iterable[tuple[str, str]]] = lambda _: ()) -> Job:
     """Read a definition from a decoded JSON object. Does not check schedules and tag counts, which `schedule` and
-    `planning` parse: `further` returns the problems that the caller finds, as (field, message).
+    `planning` parse, nor whether its executor can run it, which a stored job need not: `further` returns the problems
+    that the caller finds, as (field, message).
 
     Raises SpecError with every problem. Fields that can't be read have their defaults while the others are checked."""
     data, errors = options_as_text(data)
@@ -299,7 +300,6 @@ def _contradictions(job: Job, *, started: bool) -> Iterator[tuple[str, str]]:
         yield "schedule", "is missing: write one such as @every 10s or 0 30 2 * * *, or name a parent_job"
     if job.parent_job and job.depends_on is not None:
         yield "depends_on", "can't be combined with parent_job: set parent_job to null, and name all parents here"
-    yield from check(job.executor, job.executor_config)
     fires = bool(job.schedules or job.parents) or job.schedule.strip().lower() not in ("", "@manually")
     yield from faults(job.parameters, fires=fires, envs=[entry.env for entry in job.schedules])
 

@@ -94,13 +94,19 @@ def split_count(value: str) -> tuple[str, int | None]:
     """Split a job tag into its value and the count after the last colon: `web:2` gives ("web", 2), `web` gives
     ("web", None).
 
-    Raises ValueError if the text after the last colon is not a positive whole number."""
+    Raises ValueError if the text after the last colon is not a whole number."""
     text, colon, digits = value.rpartition(":")
     if not colon:
         return value, None
-    if not (digits.isascii() and digits.isdigit() and int(digits[:9]) > 0 and len(digits) < 10):
-        raise ValueError(f"the count after the last colon must be a positive whole number, not {digits[:40]!r}")
+    if not (digits.isascii() and digits.isdigit() and len(digits) < 10):
+        raise ValueError(f"the count after the last colon must be a whole number from 0, not {digits[:40]!r}")
     return text, int(digits)
+
+
+def selects_none(tag: str) -> bool:
+    """Whether a job tag has the count 0. As in Dkron, the job then runs nowhere."""
+    _, colon, digits = tag.rpartition(":")
+    return bool(colon and digits) and not digits.strip("0")
 
 
 def value_of(tag: str) -> str:

@@ -17,7 +17,7 @@ from dkronpy.model.units import SECOND, parse_bytes, parse_duration
 # ---- Reads the text options of executors and processors.
 
 _T = TypeVar("_T")
-_TRUE: Final = frozenset({"1", "t", "T", "TRUE", "true", "True"})  # what Go's strconv.ParseBool accepts
+GO_TRUE: Final = frozenset({"1", "t", "T", "TRUE", "true", "True"})  # what Go's strconv.ParseBool accepts
 _FALSE: Final = frozenset({"0", "f", "F", "FALSE", "false", "False"})
 
 
@@ -83,8 +83,8 @@ def text_without_nul(text: str) -> str:
 
 
 def boolean(text: str) -> bool:
-    if text in _TRUE or text in _FALSE:
-        return text in _TRUE
+    if text in GO_TRUE or text in _FALSE:
+        return text in GO_TRUE
     raise ValueError(f"{text[:80]!r} is neither true nor false: write true or false")
 
 

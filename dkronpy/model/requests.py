@@ -85,6 +85,15 @@ class Counters(Document, frozen=True, gc=False, omit_defaults=True):
     last_missed: Time = None
     status: Annotated[JobStatus, CHOICE] = JobStatus.UNTRIGGERED
 
+    @classmethod
+    def expanded(cls, data: Any) -> Any:
+        """Leave out Dkron's statuses that are no results."""
+        match data:
+            case {"status": "running" | "untriggered"}:
+                return {**data, "status": None}
+            case _:
+                return data
+
 
 def parse_counters(data: object) -> JobState:
     """Read the counters in a backup's job. Raises SpecError."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import functools
 import re
 import shlex
 from typing import TYPE_CHECKING, Any, Final
@@ -152,6 +153,7 @@ def _shell_command(text: str) -> tuple[str, ...]:
     return ("/bin/sh", "-c", _argument(text))
 
 
+@functools.lru_cache(64)
 def _command(text: str) -> tuple[str, ...]:
     _argument(text)
     try:

@@ -11,7 +11,7 @@ from typing import Final
 from dkronpy.model.execution import OF_FIRES, Execution, Trigger, execution_id
 from dkronpy.model.executors import BUILT_IN
 from dkronpy.model.job import Hash, Job, JobState
-from dkronpy.model.member import Member, MemberStatus, split_count, value_of
+from dkronpy.model.member import Member, MemberStatus, selects_none, split_count, value_of
 from dkronpy.model.times import epoch_text, rfc3339
 
 # ---- Picks the nodes for a run: those that have the job's tags and can run its executor.
@@ -36,6 +36,8 @@ def able(job: Job, members: Iterable[Member]) -> Iterable[Member]:
 
 
 def _with_tags(tags: Mapping[str, str], members: Iterable[Member]) -> Iterable[Member]:
+    if any(map(selects_none, tags.values())):
+        return ()
     wanted = [(key, value_of(value)) for key, value in tags.items()]
     return (member for member in members if all(member.tags.get(key) == value for key, value in wanted))
 

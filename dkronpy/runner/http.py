@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 import os
-import re
 import signal
 import ssl
 from collections.abc import Callable
@@ -16,6 +15,7 @@ from typing import Final, NamedTuple
 import aiohttp
 
 from dkronpy.model.execution import State
+from dkronpy.model.go_pattern import Pattern
 from dkronpy.model.http import HttpConfig
 from dkronpy.model.units import format_duration
 
@@ -105,7 +105,7 @@ def _problem(config: HttpConfig, status: int, body: bytearray) -> str:
     return ""
 
 
-def _search(pattern: re.Pattern[str], text: str) -> bool | None:
+def _search(pattern: Pattern, text: str) -> bool | None:
     """Search for the pattern. Returns None after a timeout: some patterns never finish, and block the event loop."""
 
     def give_up(_signum: int, _frame: FrameType | None) -> None:

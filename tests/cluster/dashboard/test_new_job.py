@@ -101,7 +101,7 @@ def test_all_errors_are_shown_at_once_and_unfold_their_sections(dashboard: Dashb
     for section, field, text in (
         ("Command options", "executor_config-timeout", "soon"),
         ("Exclusions", "", ""),
-        ("Nodes", "tags", "role=web:0"),
+        ("Nodes", "tags", "role=web:x"),
         ("Overlap", "catchup-window", "late"),
     ):
         browser.click("summary", section)
@@ -119,7 +119,7 @@ def test_all_errors_are_shown_at_once_and_unfold_their_sections(dashboard: Dashb
         ("executor_config.command", "is empty"),
         ("executor_config.timeout", "soon"),
         ("calendars.0", "no calendar 'nobody'"),
-        ("tags", "positive whole number"),
+        ("tags", "whole number"),
         ("catchup.window", "late"),
     ):
         shows_error(browser, field, text)

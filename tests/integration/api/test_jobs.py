@@ -281,9 +281,9 @@ async def test_warns_of_jobs_that_hardly_do_what_is_meant(api: TestClient) -> No
 
 
 async def test_warns_of_misspelt_fields(api: TestClient) -> None:
-    async with api.post("/v1/jobs", json=job(timeZone="Europe/Berlin")) as response:
+    async with api.post("/v1/jobs", json=job(time_zone="Europe/Berlin")) as response:
         written = await response.json()
-    assert written["warnings"] == [{"field": "timeZone", "message": "unknown field; did you mean timezone?"}]
+    assert written["warnings"] == [{"field": "time_zone", "message": "unknown field; did you mean timezone?"}]
     async with api.put("/v1/jobs/job1", json=written) as response:
         assert "warnings" not in await response.json()
 

@@ -43,16 +43,11 @@ from tests.support.api_node import ApiNode
         ({"tags": ["a"]}, "tags", "not a list"),
         ({"tags": {"role": [5]}}, "tags.role", "string"),
         ({"tags": {"role": "web:x"}}, "tags.role", "whole number"),
-        ({"tags": {"role": "web:0"}}, "tags.role", "whole number"),
         ({"tags": {"": "x"}}, "tags.", "empty"),
         ({"tags": {f"k{n}": "x" for n in range(101)}}, "tags", "at most 100"),
         ({"metadata": {"a": {}}}, "metadata.a", "string"),
-        ({"metadata": {"a": None}}, "metadata.a", 'write "" for an empty one'),
-        ({"processors": {"log": {"forward": "maybe"}}}, "processors.log.forward", "write true or false"),
         ({"processors": {"log": "x"}}, "processors.log", "object"),
-        ({"processors": {"kafka": {}}}, "processors.kafka", "write one of log, files"),
         ({"retries": -1}, "retries", "at least 0"),
-        ({"retries": 101}, "retries", "at most 100"),
         ({"retries": "three"}, "retries", "whole number"),
         ({"retries": 1.5}, "retries", "whole number"),
         ({"retries": True}, "retries", "whole number"),
@@ -74,8 +69,8 @@ from tests.support.api_node import ApiNode
         ({"retention": {"age": "0"}}, "retention.age", "write none for no limit"),
         ({"retention": {"size": "5 lines"}}, "retention.size", "is not a size"),
         ({"executor": None}, "executor", "shell"),
+        ({"executor_config": {"cwd": "/"}}, "executor_config.command", "command"),
         ({"executor": "bash"}, "executor", "shell"),
-        ({"executor_config": {}}, "executor_config.command", "command"),
         ({"executor_config": {"command": "date", "timeout": "soon"}}, "executor_config.timeout", "write it as 90s"),
         (
             {"executor_config": {"command": "date", "kill_grace": "5M"}},
@@ -102,15 +97,18 @@ async def test_rejects_an_invalid_field(
 @pytest.mark.parametrize(
     ("body", "fields"),
     [
-        ({"name": "X", "disabled": 5, "tags": {"a": []}}, ["name", "disabled", "tags.a", "schedule", "executor"]),
-        (job(schedule="x", tags={"a": "b:0"}), ["schedule", "tags.a"]),
+        (
+            {"name": "X", "disabled": 5, "tags": {"a": []}, "executor_config": {"command": "date"}},
+            ["name", "disabled", "tags.a", "schedule", "executor"],
+        ),
+        (job(schedule="x", tags={"a": "b:x"}), ["schedule", "tags.a"]),
         (
             job(
                 "Bad Name",
                 executor_config={"command": ""},
                 timezone="Nowhere",
                 calendars=["none"],
-                tags={"a": "b:0"},
+                tags={"a": "b:x"},
                 catchup={"window": "soon"},
             ),
             ["name", "catchup.window", "executor_config.command", "timezone", "calendars.0", "tags.a"],

@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 
+from dkronpy.api.definitions import checked_job
 from dkronpy.importing.changes import ChangeKind
 from dkronpy.importing.dump import Dump, DumpError, from_documents, from_pairs
 from dkronpy.importing.mapped import Mapped
@@ -161,6 +162,36 @@ def test_tags_of_dkron_4() -> None:
 def test_ignores_meaningless_tag_counts(value: str) -> None:
     (job,) = take(v1(tags={"role": value}))
     assert job.problem.startswith(f"tags.role: {value!r} has an invalid count")
+
+
+@pytest.mark.parametrize(
+    ("fields", "written", "expected"),
+    [
+        ({"tags": {"role": "web:0"}}, {"tags": {"role": "web:0"}}, ChangeKind.COUNT),
+        ({"tags": {"role": "web:many"}}, {"tags": {"role": "web:0"}}, ChangeKind.COUNT),
+        ({"executor": "", "executor_config": None}, {"executor": ""}, ChangeKind.MEANING),
+        ({"executor_config": {"cwd": "/"}}, {"executor_config": {"cwd": "/"}}, ChangeKind.MEANING),
+        (
+            {"executor_config": {"command": "date", "shell": "yes"}},
+            {"executor_config": {"command": "date"}},
+            ChangeKind.MEANING,
+        ),
+        ({"retries": 500}, {"retries": 100}, ChangeKind.MEANING),
+        ({"expires_at": "9999-12-31T00:00:00Z"}, {"expires_at": None}, ChangeKind.MEANING),
+        ({"schedule": "0 0 0 30 2 *"}, {"schedule": "@manually"}, ChangeKind.FIELDS),
+        (
+            {"schedule": "@at 2999-01-01T00:00:00Z", "next": "2999-01-01T00:00:00Z"},
+            {"schedule": "@manually"},
+            ChangeKind.FIELDS,
+        ),
+        ({"processors": {"log": {"forward": "?"}}}, {"processors": {"log": {}}}, ChangeKind.PROCESSOR),
+    ],
+)
+def test_whatever_dkron_4_stores_arrives(fields: dict[str, Any], written: dict[str, Any], expected: ChangeKind) -> None:
+    (job,) = take(v4(**{"timezone": "UTC", "schedule": "0 0 0 * * *", **fields}))
+    assert {field: job.document.get(field) for field in written} == written
+    assert kinds(job) == [expected]
+    assert checked_job(job.document, now=0, restoring=True).name == "job1"
 
 
 def test_several_tag_counts() -> None:

@@ -44,10 +44,15 @@ def test_the_smallest_count_applies_and_nodes_are_random() -> None:
     assert {tuple(pick({"role": "web:1"}, ALL, "ab", rng)) for _ in range(50)} == {("a",), ("b",)}
 
 
-@pytest.mark.parametrize("value", ["web:0", "web:x", "web:", "web:-1", "web:1.5", "web:٣", "web:99999999999"])
+@pytest.mark.parametrize("value", ["web:x", "web:", "web:-1", "web:1.5", "web:٣", "web:99999999999"])
 def test_an_invalid_count_is_rejected(value: str) -> None:
     with pytest.raises(ValueError, match="count"):
         split_count(value)
+
+
+def test_the_count_0_selects_no_node() -> None:
+    assert matching({"role": "web:0"}, ALL) == []
+    assert pick({"role": "web:2", "dc": "eu:0"}, [A, B, C], "abc", random.Random(1)) == []
 
 
 def test_dead_nodes_are_not_picked() -> None:
