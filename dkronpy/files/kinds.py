@@ -12,6 +12,8 @@ BACKUP: Final = b'{"type":"backup"'
 """How the text of a backup begins."""
 _PACKED: Final = (GZIP, b"PK\x03\x04", b"7z\xbc\xaf", b"BZh", b"\xfd7zXZ", b"\x28\xb5\x2f\xfd")
 _BOLTDB: Final = 0xED0CDAED.to_bytes(4, "little")
+_SNAPSHOT: Final = b"*3\r\n$3\r\nset\r\n"
+RAFT_FILE: Final = "a part of the data of a Dkron 2 to 4: use dkron import dkron with its data directory"
 _TEXTS: Final = (
     (
         re.compile(
@@ -43,6 +45,8 @@ def kind_of_bytes(head: bytes, name: str) -> str:
         return "empty"
     if begins_backup(head):
         return f"a backup: use dkron restore {name}"
+    if head.startswith(_SNAPSHOT) or (head[16:20] == _BOLTDB and name.endswith("raft.db")):
+        return RAFT_FILE
     if head[16:20] == _BOLTDB:
         return f"the database of a Dkron 1: use dkron import boltdb {name}"
     if head.startswith(b"SQLite format 3\0"):

@@ -15,7 +15,7 @@ from dkronpy.client.transport import Transport
 from dkronpy.client.values import NotFound, Refused
 from dkronpy.files import bolt
 from dkronpy.files.documents import parse
-from dkronpy.files.kinds import begins_backup, kind_of_bytes
+from dkronpy.files.kinds import RAFT_FILE, begins_backup, kind_of_bytes
 from dkronpy.files.text import decoded, read_bytes
 from dkronpy.importing.dump import Dump, DumpError, from_documents, from_pairs
 
@@ -50,6 +50,8 @@ def read_boltdb(path: Path, keyspace: str) -> Dump:
         problem = f"it is {kind}" if kind and "import boltdb" not in kind else error
         raise DumpError(f"{path}: {problem}") from error
     except DumpError as error:
+        if buckets and buckets <= {"conf", "logs"}:
+            raise DumpError(f"{path}: it is {RAFT_FILE}") from error
         named = f" (the file has: {', '.join(sorted(buckets))})" if buckets - {keyspace} else ""
         raise DumpError(f"{path}: {error}{named}") from error
 

@@ -1,9 +1,12 @@
-"""Data of real Dkrons: the database file of 1.2.5 with its API's answers, and the backup of 4.1.2."""
+"""Data of real Dkrons: the database file of 1.2.5 with its API's answers, the backup of 4.1.2, and data
+directories of 2 to 4."""
 
 from __future__ import annotations
 
 import base64
 import json
+import os
+import tarfile
 from pathlib import Path
 from typing import Any
 
@@ -66,6 +69,17 @@ EXECUTORS = {
 """The configs of its further executors, with the values that its documentation shows."""
 
 _ZERO = "0001-01-01T00:00:00Z"
+
+
+def unpack_data_dir(version: str, stage: str, target: Path) -> tuple[Path, dict[str, Any]]:
+    """Unpack a directory of `data/dkron-raft`. Return it, and Dkron's answers: {jobs, executions by job}."""
+    with tarfile.open(DATA / "dkron-raft" / f"{version}.tar.xz") as archive:
+        for member in archive:
+            if member.name.startswith(f"{stage}/") and (file := archive.extractfile(member)):
+                (target / member.name).parent.mkdir(parents=True, exist_ok=True)
+                (target / member.name).write_bytes(file.read())
+                os.utime(target / member.name, (member.mtime, member.mtime))
+    return target / stage, json.loads((target / stage / "answers.json").read_text())
 
 
 def same_job(dkron: dict[str, Any], here: dict[str, Any]) -> None:

@@ -57,12 +57,12 @@ def is_data_dir(path: Path) -> bool:
 def read_data_dir(path: Path) -> DkronData:
     """Read a data directory, or its `raft` folder. Raises DumpError, which names the file and what helps."""
     folder = path / "raft" if is_data_dir(path) else path
+    file = folder / "raft.db"
     try:
-        with _log(folder / "raft.db") as log:
-            snapshots = _snapshots(folder)
-            if log is None and not snapshots:
-                raise DumpError(_no_data(path))
-            return _read(folder / "raft.db", log, snapshots)
+        if not file.exists():
+            raise DumpError(_no_log(path, file))
+        with _log(file) as log:
+            return _read(file, log, _snapshots(folder))
     except PermissionError as error:
         fix = f"run this as the user that ran Dkron, or allow it with chown -R {os.geteuid()} {folder}"
         raise DumpError(f"cannot read {error.filename}: {error.strerror}: {fix}") from error
@@ -70,7 +70,10 @@ def read_data_dir(path: Path) -> DkronData:
         raise DumpError(f"cannot read {error.filename or folder}: {error.strerror}: {_ELSEWHERE}") from error
 
 
-def _no_data(path: Path) -> str:
+def _no_log(path: Path, file: Path) -> str:
+    if _snapshots(file.parent):
+        fix = f"{_ELSEWHERE}. To take the snapshot alone and lose what came after it, run: touch {file}"
+        return f"{file} is missing: {fix}"
     if (path / "dkron.db").exists():
         return f"{path} has the database of a Dkron 1: use dkron import boltdb {path / 'dkron.db'}"
     return f"{path} has no data of Dkron 2 to 4: name the data-dir of one of its servers, which has raft/raft.db"
@@ -90,8 +93,9 @@ class _Replay:
     written: int = 0
 
 
-def _read(file: Path, log: bytes | mmap.mmap | None, snapshots: list[tuple[int, Path]]) -> DkronData:
-    replay, damage = _Replay(), ""
+def _read(file: Path, log: bytes | mmap.mmap, snapshots: list[tuple[int, Path]]) -> DkronData:
+    modified = file.stat().st_mtime_ns
+    replay, damage = _Replay(written=modified), ""
     for _, snapshot in snapshots:
         try:
             replay = _restore(snapshot)
@@ -99,7 +103,7 @@ def _read(file: Path, log: bytes | mmap.mmap | None, snapshots: list[tuple[int, 
         except ValueError as error:
             damage = damage or f"{snapshot} is damaged: {error}"
     try:
-        complete = not log or _follow(replay, log, file.stat().st_mtime_ns)
+        complete = not log or _follow(replay, log, modified)
     except bolt.NotBoltError as error:
         problem = "it is damaged, or the FastLog of Dkron Pro (--fast), which only Dkron can read"
         raise DumpError(f"{file}: {problem}: start Dkron and use {_FROM_API}") from error
@@ -168,11 +172,8 @@ def _snapshots(folder: Path) -> list[tuple[int, Path]]:
 
 
 @contextmanager
-def _log(path: Path) -> Generator[bytes | mmap.mmap | None]:
-    """Provide the log's bytes, or None if there is no such file. No Dkron can start meanwhile."""
-    if not path.exists():
-        yield None
-        return
+def _log(path: Path) -> Generator[bytes | mmap.mmap]:
+    """Provide the log's bytes. No Dkron can start meanwhile."""
     with _open(path) as file:
         try:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)

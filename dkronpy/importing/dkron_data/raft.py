@@ -58,7 +58,8 @@ class RaftEntry(msgspec.Struct, rename="pascal"):
         if len(packed) not in (15, 16):
             return 0
         seconds, nanos = _GO_TIME.unpack_from(packed)
-        return max((seconds + YEAR_ONE) * SECOND + nanos, 0)
+        time = (seconds + YEAR_ONE) * SECOND + nanos
+        return time if 0 < time < 1 << 63 else 0
 
     def servers(self) -> RaftServers:
         """Return the content of a configuration. Raises msgspec.DecodeError."""
@@ -92,13 +93,12 @@ class SnapshotMeta(msgspec.Struct, rename="pascal"):
     index: Annotated[int, msgspec.Meta(ge=0)]
     term: int
     configuration: RaftServers
-    size: int
     crc: str = msgspec.field(name="CRC")
 
     def describes(self, state: BinaryIO) -> bool:
         """Whether the file has this checksum. It is the CRC-64 of xz, which Python only offers as a part of that
-        format. So present the file as an uncompressed xz stream: that is a hundred times faster than a loop."""
-        import lzma
+        format. A loop in Python would take minutes, so present the file as an uncompressed xz stream."""
+        import lzma  # some builds of Python lack it, and they must still be able to start an agent
 
         checker = lzma.LZMADecompressor(lzma.FORMAT_XZ)
         checker.decompress(lzma.compress(b"x", check=lzma.CHECK_CRC64, preset=0)[:_XZ_HEAD])

@@ -191,7 +191,7 @@ class DkronJob(msgspec.Struct):
     executor: str = ""
     executor_config: dict[str, str] | None = None
     status: str = ""
-    next: GoTime = NEVER
+    next: GoTime = GoTime()
     ephemeral: bool = False
     starts_at: OptionalTime | None = None
     """None if a Dkron before 4.0.9 wrote the job."""

@@ -34,6 +34,8 @@ class DkronState:
         """By job and key. The job need not exist: it can be deleted while an execution starts."""
         self._scheduled: dict[str, int] = {}
         """When jobs got their schedules (ns); 0 if the log does not say."""
+        self._badger = False
+        """Whether the snapshot is from Dkron 2.0, whose keys have slashes."""
 
     def load(self, key: bytes, value: bytes) -> None:
         """Add a record of a snapshot. Ignores others than jobs and executions, such as statistics and Pro's tokens.
@@ -41,6 +43,7 @@ class DkronState:
         if key.startswith((b"jobs:", b"jobs/")):
             job = decode(value, DkronJob)
             self._jobs[job.name] = job
+            self._badger = key.startswith(b"jobs/")
         elif key.startswith((b"executions:", b"executions/")):
             self._store(decode(value, DkronExecution))
 
@@ -107,9 +110,9 @@ class DkronState:
             return
         del self._jobs[name]
         self._leave_parent(job)
-        # Dkron also deletes the executions of all jobs whose names begin with this one.
-        for other in [other for other in self._executions if other.startswith(name)]:
-            del self._executions[other]
+        # Since 2.1, Dkron also deletes the executions of all jobs whose names begin with this one.
+        for other in [name] if self._badger else [other for other in self._executions if other.startswith(name)]:
+            self._executions.pop(other, None)
 
     def _leave_parent(self, job: DkronJob) -> None:
         if parent := self._jobs.get(job.parent_job):

@@ -15,7 +15,16 @@ import pytest
 
 from tests.integration.cli.conftest import Dkron
 from tests.integration.importing.test_stores import fill_redis
-from tests.support.dkron_data import BOLTDB, EXECUTORS, V1, V4_EXECUTIONS, V4_JOBS, same_execution, same_job
+from tests.support.dkron_data import (
+    BOLTDB,
+    EXECUTORS,
+    V1,
+    V4_EXECUTIONS,
+    V4_JOBS,
+    same_execution,
+    same_job,
+    unpack_data_dir,
+)
 from tests.support.fake_api import problem, serving
 from tests.support.processes import HOST, Agent, until
 from tests.support.redis import Redis
@@ -85,6 +94,22 @@ def test_imports_a_backup_of_dkron_4(agent: Agent, dkron: Dkron) -> None:
     same_as(agent, json.loads(V4_JOBS.read_text()), json.loads(V4_EXECUTIONS.read_text()))
 
 
+def test_imports_the_data_directory_of_dkron_4(agent: Agent, dkron: Dkron, tmp_path: Path) -> None:
+    folder, answers = unpack_data_dir("4.0.9", "snapshot", tmp_path)
+    assert {job["action"] for job in dkron.json("import", "dkron", str(folder))} == {"created"}
+    counted = ("success_count", "error_count", "last_success", "last_error", "status", "parent_job", "disabled")
+    assert {name: [job[key] for key in counted] for name, job in jobs(agent).items()} == {
+        job["name"]: [job[key] for key in counted] for job in answers["jobs"]
+    }
+    for name in ("report", "flaky", "binary", "busy"):
+        for expected, execution in zip(answers["executions"][name][::-1], executions(agent, name), strict=True):
+            same_execution(expected, execution)
+    assert [execution["state"] for execution in executions(agent, "slow")] == ["lost"]
+    assert {job["action"] for job in dkron.json("import", "dkron", str(folder / "raft"))} == {"unchanged"}
+    assert "has no data of Dkron 2 to 4" in dkron("import", "dkron", str(tmp_path), code=2)
+    assert "has its own executions" in dkron("import", "dkron", str(folder), "--executions", "runs.json", code=2)
+
+
 def test_imports_from_a_running_dkron_1(agent: Agent, dkron: Dkron) -> None:
     with serving() as old:
         old.on("GET", "/v1/jobs", V1["jobs"])
@@ -93,6 +118,7 @@ def test_imports_from_a_running_dkron_1(agent: Agent, dkron: Dkron) -> None:
             old.on("GET", f"/v1/jobs/{quote(name)}/executions", listed or json.loads("null"))
         dkron("import", "dkron", old.url)
         assert not [request for request in old.requests if request.method != "GET"]
+        assert [request.query for request in old.requests[1:]] == [{"skipped": "true"}] * len(V1["jobs"])
         assert not any("authorization" in map(str.lower, request.headers) for request in old.requests)
     same_as(agent, V1["jobs"], V1["executions"])
 
