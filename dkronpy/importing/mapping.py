@@ -251,6 +251,8 @@ def _executions(sources: Iterable[Json], job: str) -> tuple[Json, ...]:
             # Executions with an id hold the output as text, older ones in base64.
             "output" if "id" in source else "output_base64": source.get("output", ""),
         }
+        if document["attempt"] != 1 and not document["success"] and _ended(document) < _time(document, "started_at"):
+            document["finished_at"] = None  # a running retry still has the end of the attempt before it
         key = (document["group"], document["attempt"], document["node_name"])
         if key not in converted or _ended(document) >= _ended(converted[key]):
             converted[key] = document
@@ -259,7 +261,11 @@ def _executions(sources: Iterable[Json], job: str) -> tuple[Json, ...]:
 
 def _ended(execution: Json) -> int:
     """Return when an execution ended (ns); 0 if it has not."""
-    return parse_rfc3339(_text(execution, "finished_at")) if execution.get("finished_at") else 0
+    return _time(execution, "finished_at")
+
+
+def _time(source: Json, key: str) -> int:
+    return parse_rfc3339(_text(source, key)) if source.get(key) else 0
 
 
 def _status(source: Json, dialect: Dialect, executions: Sequence[Json]) -> str:

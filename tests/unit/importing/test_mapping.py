@@ -265,6 +265,12 @@ def test_ignores_duplicate_executions_and_those_of_other_jobs() -> None:
     assert [(execution["group"], execution["success"]) for execution in job.executions] == [(1, True)]
 
 
+def test_a_retry_that_ended_before_it_started_was_still_running() -> None:
+    times = {"started_at": "2026-01-01T00:00:05Z", "finished_at": "2026-01-01T00:00:04Z"}
+    (job,) = take(v4(), executions={"job1": [run(1, attempt=2, success=False, **times)]})
+    assert parse_execution(job.executions[0], "job1")[0].state is State.LOST
+
+
 def test_output() -> None:
     listed = [
         run(1, output="Z3L8w59lCg=="),
