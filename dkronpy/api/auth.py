@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import re
 import socket
 import ssl
 from collections.abc import Callable, Mapping
@@ -35,10 +36,12 @@ log = logging.getLogger(__name__)
 #
 # Without them, any web site that a user visits could create shell jobs on a node on the user's machine. Browsers let
 # pages send requests to other sites, and a site can point its own host name to a loopback address. So we reject
-# requests that a browser marks as coming from another site, and requests for a host that is not this node.
+# requests that a browser marks as coming from another site, and requests for a name that such a site could own.
 
 LOOKUP: Final = 5.0
 """Seconds that the resolver has to find the machine's full name."""
+_PRIVATE_NAME: Final = re.compile(r"[a-z0-9_-]+|(?:[a-z0-9_-]+\.)+(?:svc|internal|local|lan|home\.arpa)")
+"""The names that nobody can register: those without a dot, and those in the domains of private networks."""
 _SAFE: Final = frozenset({"GET", "HEAD"})
 _ALLOWED: Final = {
     "Access-Control-Allow-Methods": "GET, HEAD, POST, PUT, PATCH, DELETE",
@@ -75,8 +78,8 @@ class Gate:
             if not (secret or request.secure or await self._is_ours(host, settings)):
                 return Problem(
                     421,
-                    f"this node does not serve the host {host[:100]!r}: use its address or its own name, "
-                    f"or allow it with --cors-origin http://{host[:100]}",
+                    f"this node does not serve the host {host[:100]!r}: if that name is yours, start the server with "
+                    f"--public-url http://{host[:100]}, or with tokens; otherwise use its address",
                 )
         origin = headers.get("Origin")
         if origin is not None:
@@ -121,16 +124,18 @@ class Gate:
 
 
 def names_node(host: str, settings: Settings) -> bool:
-    """Whether a Host header means this node. It may be any IP address, localhost, the node's name, or a name in its
-    addresses or allowed origins. IP addresses are safe, because an attacking page sends the name of its own site."""
+    """Whether a Host header means this node. It may be any IP address or private name, the node's name, or a name in
+    its addresses or allowed origins. The first two are safe, because an attacking page sends its own site's name."""
     name = host_name(host)
     if name is None:
         return False
+    if _PRIVATE_NAME.fullmatch(name):
+        return True
     try:
         ip_address(name)
     except ValueError:
         origins = {urlsplit(origin).hostname or "" for origin in (*settings.cors_origin, settings.public_url)}
-        ours = {settings.node_name, settings.http_addr.host, settings.advertise_addr.host, "localhost"}
+        ours = {settings.node_name, settings.http_addr.host, settings.advertise_addr.host}
         return name in {ours_name.lower().rstrip(".") for ours_name in ours | origins} - {""}
     return True
 

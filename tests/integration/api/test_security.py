@@ -69,14 +69,15 @@ async def test_accepts_requests_from_the_dashboard(api: TestClient) -> None:
     ("host", "status"),
     [
         ("localhost", 200), ("LOCALHOST:8080", 200), ("localhost.", 200), ("127.0.0.1:8080", 200), ("[::1]:8080", 200),
-        ("192.168.1.5", 200), ("node1", 200), ("Node1:80", 200), ("api.internal:8080", 200),
+        ("192.168.1.5", 200), ("node1", 200), ("Node1:80", 200), ("api.corp.example:8080", 200),
+        ("dkron:8080", 200), ("dkron.jobs.svc.cluster.local.:8080", 200), ("evil-local.example", 421),
         ("evil.example", 421), ("evil.example:8080", 421), ("localhost.evil.example", 421), ("node1.evil.example", 421),
         ("127.0.0.1.evil.example", 421), ("localhost@evil.example", 421), ("[::1", 421), ("a:b:c", 421),
         ("localhost/x", 421), ("\u00ff", 421),
     ],
 )  # fmt: skip
 async def test_checks_the_host_header(opened: Open, host: str, status: int) -> None:
-    async with opened(http_addr="api.internal:8080", allow_unauthenticated=True) as (_, api):
+    async with opened(http_addr="api.corp.example:8080", allow_unauthenticated=True) as (_, api):
         response = await api.get("/v1/jobs", headers={"Host": host})
         assert response.status == status
         if status != 200:
@@ -102,7 +103,13 @@ async def test_the_machines_own_names_are_served(opened: Open, monkeypatch: pyte
             assert (await api.get("/v1/jobs", headers={"Host": host})).status == 200, host
         for host in ("db1.evil.example:8080", "corp.example", *([] if known else ["db1.corp.example"])):
             told = await problem(await api.get("/v1/jobs", headers={"Host": host}), 421)
-            assert f"allow it with --cors-origin http://{host}" in told
+            assert f"--public-url http://{host}," in told
+
+
+async def test_a_page_under_another_private_name_is_another_site(api: TestClient) -> None:
+    for origin, status in (("http://printer.local", 403), ("http://wiki", 403), ("http://dkron:8080", 201)):
+        response = await api.post("/v1/jobs", json=job(), headers={"Host": "dkron:8080", "Origin": origin})
+        assert response.status == status, origin
 
 
 async def test_cors_for_an_allowed_origin(opened: Open) -> None:
@@ -167,8 +174,8 @@ async def test_changed_settings_apply_immediately(node: ApiNode, api: TestClient
     await create(api)
     node.settings = node.settings.model_copy(update={"tokens": TOKENS})
     await problem(await api.get("/v1/jobs"), 401)
-    node.settings = node.settings.model_copy(update={"tokens": (), "node_name": "other"})
-    assert (await api.get("/v1/jobs", headers={"Host": "other"})).status == 200
+    node.settings = node.settings.model_copy(update={"tokens": (), "node_name": "other.example"})
+    assert (await api.get("/v1/jobs", headers={"Host": "other.example"})).status == 200
 
 
 async def test_header_and_line_limits(api: TestClient) -> None:

@@ -46,8 +46,27 @@ def test_public_url_names_the_node_and_its_pages() -> None:
     assert is_own_page(make_mocked_request("GET", "/v1/jobs", {"Host": "node1:8080"}), settings)
 
 
-@given(st.from_regex(r"[a-z0-9-]{1,10}\.[a-z]{2,5}(:[0-9]{1,4})?", fullmatch=True))
+@given(st.from_regex(r"[a-z0-9-]{1,10}\.(?!(svc|lan|local)\b)[a-z]{2,5}(:[0-9]{1,4})?", fullmatch=True))
 def test_rejects_the_names_of_other_hosts(host: str) -> None:
+    assert not names_node(host, SETTINGS)
+
+
+@pytest.mark.parametrize(
+    "host",
+    ["dkron", "DKRON:8080", "dkron.", "stack_dkron_1:8080", "dkron.jobs.svc", "dkron.jobs.svc.cluster.local.:8080",
+     "host.docker.internal", "NAS.Local", "cron.lan", "cron.home.arpa"],
+)  # fmt: skip
+def test_accepts_names_that_nobody_can_register(host: str) -> None:
+    assert names_node(host, SETTINGS)
+
+
+@pytest.mark.parametrize(
+    "host",
+    ["evil-local.example", "evil.example.", "dkron.svc.evil.example", "a.cluster.local.example", "evil.notlocal",
+     "evil.milan", "evil.myhome.arpa", "1.2.0.192.in-addr.arpa", "dkron.jobs", ".", ".local", "a..local",
+     "evil%2eexample", "evil\u3002example", "evil.example/.local", "evil.example#.local", "evil.example@dkron"],
+)  # fmt: skip
+def test_rejects_names_that_only_look_private(host: str) -> None:
     assert not names_node(host, SETTINGS)
 
 
