@@ -128,13 +128,13 @@ _HEADERS: Final = {
 }
 _FOREVER: Final = "public, max-age=31536000, immutable"
 _REVALIDATE: Final = "no-cache"
-_PLACES: Final = frozenset({"/ui", "/ui/", "/dashboard", "/dashboard/"})
+_PLACES: Final = frozenset({"/ui", "/dashboard"})
 
 
 def is_dashboard(request: web.Request) -> bool:
     """Whether a request is for the dashboard's own files, which contain nothing secret."""
     path = request.path
-    return path in _PLACES or path.startswith("/ui/") or (path == "/" and wants_page(request))
+    return path in _PLACES or path.startswith(("/ui/", "/dashboard/")) or (path == "/" and wants_page(request))
 
 
 def wants_page(request: web.Request) -> bool:
@@ -143,8 +143,11 @@ def wants_page(request: web.Request) -> bool:
 
 
 def redirect(request: web.Request) -> web.Response:
-    """Redirect to the dashboard, by a relative path because a proxy may serve this node under a prefix."""
-    place = "../ui/" if len(request.path) > 1 and request.path.endswith("/") else "ui/"
+    """Redirect to the dashboard, by a relative path because a proxy may serve this node under a prefix. What follows
+    `/dashboard/` in the addresses of Dkron 1 to 3 names the view."""
+    path = request.rel_url.raw_path
+    view = path.partition("/dashboard/")[2]
+    place = "../" * (path.count("/") - 1) + (f"ui/#/{view}" if view else "ui/")
     return web.Response(status=302, headers={"Location": place, "Cache-Control": _REVALIDATE, "Vary": "Accept"})
 
 
@@ -157,9 +160,10 @@ class DashboardRoutes:
     def routes(self) -> list[web.RouteDef]:
         return [
             web.get("/ui/", self.page),
+            web.get("/ui/index.html", self.page),
             web.get("/ui", self.redirect),
             web.get("/dashboard", self.redirect),
-            web.get("/dashboard/", self.redirect),
+            web.get("/dashboard/{view:.*}", self.redirect),
             web.get("/ui/{folder}/{path:.+}", self.file),
         ]
 

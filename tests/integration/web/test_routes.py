@@ -33,6 +33,8 @@ async def web(node: ApiNode) -> AsyncGenerator[TestClient]:
 async def test_redirects_to_the_dashboard_are_relative(web: TestClient) -> None:
     for path, place, headers in (
         ("/", "ui/", HTML), ("/ui", "ui/", {}), ("/dashboard", "ui/", {}), ("/dashboard/", "../ui/", {}),
+        ("/dashboard/busy", "../ui/#/busy", {}),
+        ("/dashboard/jobs/a%20b/executions", "../../../ui/#/jobs/a%20b/executions", {}),
     ):  # fmt: skip
         answer = await web.get(path, headers=headers, allow_redirects=False)
         assert (answer.status, answer.headers["Location"]) == (302, place), path

@@ -1,5 +1,6 @@
 // The current view, from the part of the address after `#`. Every view has a link.
 import { signal } from '../lib.js';
+import { fromDkron } from './bookmarks.js';
 
 /** {path: ['jobs', 'NAME'], query: {tab: 'runs'}} */
 export const route = signal(read());
@@ -33,7 +34,14 @@ export function holdView(ask) {
   };
 }
 
+/** The view in the address. An address of Dkron's is replaced first. */
 function read() {
+  const ours = fromDkron(parse());
+  if (ours) history.replaceState(history.state, '', href(ours.path, ours.query));
+  return parse();
+}
+
+function parse() {
   const [path, query = ''] = location.hash.replace(/^#\/?/, '').split('?');
   return {
     path: path.split('/').filter(Boolean).map(decode),

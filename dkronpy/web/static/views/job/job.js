@@ -1,10 +1,10 @@
 // The page of one job.
-import { html, useState } from '../../lib.js';
+import { html, useEffect, useState } from '../../lib.js';
 import { may, useAccess } from '../../core/access.js';
 import { ApiError, ask, get, jobPath } from '../../core/api.js';
 import { useEvents } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
-import { go, href, route, setQuery } from '../../core/router.js';
+import { go, href, replace, route, setQuery } from '../../core/router.js';
 import { show } from '../../core/time.js';
 import { attempt, confirm } from '../../parts/dialog.js';
 import { Icon } from '../../parts/icons.js';
@@ -47,8 +47,12 @@ export function Job({ name }) {
   const recent = useLoad((signal) => (job && ['', 'failed'].includes(job.status) ? get('recent', { job: name }, { signal }) : Promise.resolve({})), [name, job?.status, beat]);
   const tab = TABS.find((one) => one.name === (route.value.query.tab ?? '')) ?? TABS[0];
   const gone = error instanceof ApiError && error.status === 404;
+  const wantsForm = gone && !job && name === 'create' && tab === TABS[0]; // Dkron's address of the form, unless a job has that name
+  useEffect(() => {
+    if (wantsForm) replace(['new']);
+  }, [wantsForm]);
   if (error && !job && !gone) return html`<${Failure} error=${error} />`;
-  if (!allows || !(job || gone)) return null;
+  if (!allows || wantsForm || !(job || gone)) return null;
   if (gone) {
     return html`<${Heading} title=${name} crumbs=${html`<a href=${href(['jobs'])}>Jobs</a>`} />
       <${JobChanges} name=${name} missing=${error} allows=${allows} />`;

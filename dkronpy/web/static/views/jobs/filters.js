@@ -6,7 +6,7 @@ import { useLoad } from '../../core/load.js';
 import { route } from '../../core/router.js';
 import { Choice, TextFilter } from '../../parts/filters.js';
 
-/** The states to choose from, and what the API calls them. */
+/** The states to choose from, and what the API calls them. An address can combine several with commas. */
 const STATES = {
   '': ['All states', {}],
   outage: ['Still broken', { outage: true }],
@@ -29,7 +29,7 @@ const MOST = 500; // choices of a filter
 
 /** The filters in the address as the API takes them. */
 export function filtersOf({ q, status = '', owner, tag, group, calendar }) {
-  const found = { search: q, owner, group, calendar, ...STATES[status]?.[1] };
+  const found = Object.assign({ search: q, owner, group, calendar }, ...status.split(',').map((state) => STATES[state]?.[1]));
   const [, key, value] = /^([^=]+)=(.*)$/s.exec(tag ?? '') ?? [];
   if (key) found[`tags[${key}]`] = value;
   return Object.fromEntries(Object.entries(found).filter(([, one]) => one !== undefined));
@@ -48,7 +48,8 @@ export function JobFilters({ listed }) {
   return html`<div class="filters jobs-filters ${open ? 'open' : ''}" role="search">
     <${TextFilter} name="q" label="Search jobs" placeholder="Name, command, owner, tag…" className="search" />
     <button type="button" class="button fold" aria-expanded=${open} onClick=${() => setOpen(!open)}>Filter</button>
-    <${Choice} name="status" label="State" choices=${Object.entries(STATES).map(([value, [word]]) => [value, word])} />
+    <${Choice} name="status" label="State" choices=${Object.entries(STATES).map(([value, [word]]) => [value, word])}
+      wordsOf=${(value) => value.split(',').map((state) => STATES[state]?.[0] ?? state).join(', ')} />
     ${COMMON.map(({ name, label, all }) => html`<${Common} key=${name} name=${name} label=${label} all=${all} folders=${named(name)} />`)}
     <${Choice} name="by" label="Folders" choices=${sorters} also=${{ folder: '', none: '' }} />
   </div>`;

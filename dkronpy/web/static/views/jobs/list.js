@@ -1,6 +1,7 @@
 // One page of jobs in a table, with actions on those that are selected.
 import { html, useEffect, useState } from '../../lib.js';
 import { ask, get } from '../../core/api.js';
+import { JOBS_PER_PAGE as PAGE } from '../../core/bookmarks.js';
 import { useEvents } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
 import { route, setQuery } from '../../core/router.js';
@@ -8,8 +9,6 @@ import { Card, Empty, Failure } from '../../parts/page.js';
 import { JobsTable } from '../../parts/jobs-table.js';
 import { Pager } from '../../parts/pager.js';
 import { Bulk } from './bulk.js';
-
-const PAGE = 50;
 
 /** `filters` as the API takes them. `onShown(true)` is called once the jobs are there. */
 export function JobList({ filters, onShown }) {
