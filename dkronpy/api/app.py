@@ -24,6 +24,7 @@ from dkronpy.api.events import Events
 from dkronpy.api.execution_reader import ExecutionReader
 from dkronpy.api.executions import ExecutionRoutes
 from dkronpy.api.explain import ExplainRoutes
+from dkronpy.api.expvar import ExpvarRoutes
 from dkronpy.api.external_runs import PING, PingRoutes, RecordRoutes, is_ping
 from dkronpy.api.folders import FolderRoutes
 from dkronpy.api.graph import GraphRoutes
@@ -125,6 +126,7 @@ def build(services: Services, job_json: JobJson) -> web.Application:
         Events(context, overview.body),
         DocumentRoutes(),
         MetricsRoutes(services.metrics),
+        ExpvarRoutes(context),
         DashboardRoutes(),
     ):
         app.add_routes(resource.routes())
