@@ -90,6 +90,7 @@ class ClusterRoutes:
             web.get("/v1/raft/peers", self.peers),
             web.post("/v1/nodes/{node}/drain", self.drain),
             web.post("/v1/nodes/{node}/undrain", self.undrain),
+            web.post("/v1/nodes/{node}/leave", self.dismiss),
             web.post("/v1/leave", self.leave),
             web.get("/v1/pause", self.paused),
             web.post("/v1/pause", self.pause),
@@ -192,6 +193,20 @@ class ClusterRoutes:
     async def undrain(self, request: web.Request) -> web.Response:
         member = self._member(request)
         await self._services.catalog.controls.undrain(member.name, by=by(request))
+        return answer(request, self._shape(member))
+
+    @needs(Need.ADMIN)
+    async def dismiss(self, request: web.Request) -> web.Response:
+        """Make any node leave the cluster, also one that has no API."""
+        member = self._member(request)
+        own = member.name == self._services.settings().node_name
+        if not (own or (member.alive and "rpc_addr" in member.tags)):
+            raise Problem(409, f"{member.name} is not a running node: if it is gone, use dkron cluster remove")
+        try:
+            await (self._cluster.leave() if own else self._cluster.dismiss(member))
+        except ConnectionError as error:
+            raise Problem(409, f"{member.name} has not agreed to leave ({error}): stop its agent with TERM") from error
+        self._services.catalog.auditor.note(by(request), Action.LEFT, ObjectKind.NODE, member.name)
         return answer(request, self._shape(member))
 
     def _member(self, request: web.Request) -> Member:

@@ -1,12 +1,22 @@
-"""`dkron status`, `members`, `raft list-peers`, `leave`, `pause` and `unpause`."""
+"""`dkron status`, `members`, `raft …`, `leave`, `pause` and `unpause`."""
 
 from __future__ import annotations
 
 import time
+from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final
-from urllib.parse import urlsplit
 
 from dkronpy.cli.context import CommandError, Exit
+from dkronpy.cli.members import (
+    ADDRESS_TAG,
+    SCHEME_TAG,
+    add_rpc_addr,
+    client_of,
+    is_server,
+    listening_at,
+    named,
+    remove_node,
+)
 from dkronpy.cli.output import Column, Field, Listing, pairs, state_style
 from dkronpy.cli.parser import add_command, add_group
 from dkronpy.cli.terminal import show_time
@@ -14,7 +24,6 @@ from dkronpy.client import Unreachable, Untrusted
 
 if TYPE_CHECKING:
     from argparse import Namespace
-    from collections.abc import Sequence
 
     from dkronpy.cli.context import Context
     from dkronpy.cli.parser import Subcommands
@@ -25,8 +34,6 @@ _ELECTION: Final = 10.0
 one."""
 _START: Final = 60.0
 """How long (seconds) `status --wait` waits for a server that starts."""
-_ADDRESS_TAG, _SCHEME_TAG = "http_addr", "http_scheme"
-"""The tags with the address of a server's API, and with `https` if it has TLS."""
 _OWN_TAGS: Final = frozenset(
     [
         "dkron_server",
@@ -40,8 +47,8 @@ _OWN_TAGS: Final = frozenset(
         "rpc_addr",
         "port",
         "node",
-        _ADDRESS_TAG,
-        _SCHEME_TAG,
+        ADDRESS_TAG,
+        SCHEME_TAG,
     ]
 )
 
@@ -57,19 +64,35 @@ def add_commands(commands: Subcommands) -> None:
     )
     status.add_argument("--wait", action="store_true", help="wait up to a minute for a server that is still starting")
     add_command(commands, "members", list_members, "list the nodes of the cluster")
-    raft = add_group(commands, "raft", "show the servers that elect the leader")
-    add_command(
-        raft, "list-peers", list_peers, "list the servers that elect the leader, as seen by the server of --api"
+    raft = add_group(commands, "raft", "show and remove the servers that elect the leader")
+    peers = add_command(
+        raft,
+        "list-peers",
+        list_peers,
+        "list the servers that elect the leader, as seen by the server of --api",
+        more="With --rpc-addr, as seen by that server, and in Dkron's columns.",
     )
+    remove = add_command(
+        raft,
+        "remove-peer",
+        remove_peer,
+        "remove a server that is gone for good, as dkron cluster remove does",
+        examples=["dkron raft remove-peer --peer-id n3"],
+    )
+    remove.add_argument("--peer-id", metavar="NAME", required=True, help="the server's node name")
+    for command in (commands.choices["raft"], peers, remove):
+        add_rpc_addr(command, "a server of the cluster, by its RPC address")
     leave = add_command(
         commands,
         "leave",
         leave_cluster,
-        "make a server leave the cluster and stop",
+        "make a node leave the cluster and stop",
         more="Its jobs keep running until they end.",
-        examples=["dkron leave", "dkron leave --node n2"],
+        examples=["dkron leave", "dkron leave --node n2", "dkron leave --rpc-addr 10.0.0.2:6868"],
     )
-    leave.add_argument("--node", metavar="NAME", help="the server to stop (default: the server of --api)")
+    which = leave.add_mutually_exclusive_group()
+    which.add_argument("--node", metavar="NAME", help="the node to stop (default: the server of --api)")
+    add_rpc_addr(which, "the node to stop, by its RPC address")
     pause = add_command(
         commands,
         "pause",
@@ -139,7 +162,7 @@ def list_members(context: Context, _arguments: Namespace) -> Exit:
     def role(member: Member) -> str:
         if member["Name"] == leader:
             return "leader"
-        return "server" if member["Tags"].get("dkron_server") == "true" else "agent"
+        return "server" if is_server(member) else "agent"
 
     listing = Listing(
         (
@@ -156,52 +179,50 @@ def list_members(context: Context, _arguments: Namespace) -> Exit:
     return Exit.OK
 
 
-def list_peers(context: Context, _arguments: Namespace) -> Exit:
-    listing = Listing(
-        (
-            Column("NODE", lambda peer: peer["node"], whole=True),
-            Column("ADDRESS", lambda peer: peer["address"], rank=1),
-            Column("STATE", lambda peer: peer["state"], style=state_style),
-        ),
-        ("node", "address", "state"),
-    )
-    context.output.rows(context.client.peers(), listing, "No servers.")
-    return Exit.OK
-
-
 def _users_tags(member: Member) -> dict[str, str]:
     return {key: value for key, value in member["Tags"].items() if key not in _OWN_TAGS}
 
 
-def leave_cluster(context: Context, arguments: Namespace) -> Exit:
-    client = context.client
-    if arguments.node:
-        url = _api_of(client.members(), arguments.node, urlsplit(client.url).scheme)
-        client = context.client_for(url)
-        node = client.index()["agent"]["name"]
-        if node != arguments.node:
-            raise CommandError(
-                f"{url}, the address of {arguments.node}, belongs to {node}; pass the right address with --api"
-            )
-    client.leave()
-    name = arguments.node or client.url
-    context.output.done({"left": name}, f"{name} is leaving the cluster.")
+def list_peers(context: Context, arguments: Namespace) -> Exit:
+    if "rpc_addr" in arguments:
+        client, member = listening_at(context, arguments.rpc_addr)
+        if not is_server(member):
+            raise CommandError(f"--rpc-addr {arguments.rpc_addr} is {member['Name']}, which is not a server")
+        peers = [{**peer, "id": peer["node"], "voter": "true"} for peer in client_of(context, client, member).peers()]
+        fields = ("node", "id", "address", "state", "voter")  # Dkron's scripts count the columns
+    else:
+        peers, fields = context.client.peers(), ("node", "address", "state")
+    columns = {
+        "node": Column("NODE", itemgetter("node"), whole=True),
+        "id": Column("ID", itemgetter("id"), rank=2),
+        "address": Column("ADDRESS", itemgetter("address"), rank=1),
+        "state": Column("STATE", itemgetter("state"), style=state_style),
+        "voter": Column("VOTER", itemgetter("voter"), rank=3),
+    }
+    context.output.rows(peers, Listing(tuple(columns[field] for field in fields), fields), "No servers.")
     return Exit.OK
 
 
-def _api_of(members: Sequence[Member], name: str, scheme: str) -> str:
-    """Return the URL of a member's API, from its tags. `scheme` is that of the server that told them: a token that was
-    sent over TLS is not sent without it. Raises CommandError if there is no such member or API."""
-    member = next((member for member in members if member["Name"] == name), None)
+def remove_peer(context: Context, arguments: Namespace) -> Exit:
+    client = listening_at(context, arguments.rpc_addr)[0] if "rpc_addr" in arguments else context.client
+    return remove_node(context, client, arguments.peer_id)
+
+
+def leave_cluster(context: Context, arguments: Namespace) -> Exit:
+    client, member = context.client, None
+    if "rpc_addr" in arguments:
+        client, member = listening_at(context, arguments.rpc_addr)
+    elif arguments.node:
+        member = named(client.members(), arguments.node)
     if member is None:
-        known = ", ".join(member["Name"] for member in members)
-        raise CommandError(f"no member {name}; the members are: {known}", Exit.NOT_FOUND)
-    host, _, port = member["Tags"].get(_ADDRESS_TAG, "").rpartition(":")
-    scheme = "https" if member["Tags"].get(_SCHEME_TAG) == "https" else scheme
-    if not host or member["Tags"].get("dkron_server") != "true":
-        raise CommandError(f"{name} is not a server: stop its agent with TERM")
-    host = member["Addr"] if host.strip("[]") in ("0.0.0.0", "::") else host.strip("[]")
-    return f"{scheme}://[{host}]:{port}" if ":" in host else f"{scheme}://{host}:{port}"
+        client.leave()
+    elif is_server(member):
+        client_of(context, client, member).leave()  # servers of all releases take this
+    else:
+        client.leave(member["Name"])
+    name = client.url if member is None else member["Name"]
+    context.output.done({"left": name}, f"{name} is leaving the cluster.")
+    return Exit.OK
 
 
 def pause_scheduling(context: Context, arguments: Namespace) -> Exit:

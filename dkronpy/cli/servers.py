@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from dkronpy.cli import joining
 from dkronpy.cli.agent_options import load_config
 from dkronpy.cli.context import CommandError, Exit
+from dkronpy.cli.members import remove_node
 from dkronpy.cli.output import Column, Format, Listing, state_style
 from dkronpy.cli.parser import add_command, add_group
 from dkronpy.cli.terminal import show_relative
@@ -33,7 +34,7 @@ def add_commands(commands: Subcommands) -> None:
     remove = add_command(
         cluster,
         "remove",
-        remove_node,
+        lambda context, arguments: remove_node(context, context.client, arguments.node),
         "remove a node that is gone for good",
         more="A new machine with the name of a dead server takes its place without this.",
         examples=["dkron cluster remove n3"],
@@ -84,12 +85,6 @@ def show_store(context: Context, _arguments: Namespace) -> Exit:
                 "The store has no majority." if tolerates < 0 else f"Servers that may fail: {tolerates}"
             )
     return Exit.UNREACHABLE if tolerates is not None and tolerates < 0 else Exit.OK
-
-
-def remove_node(context: Context, arguments: Namespace) -> Exit:
-    context.client.remove_node(arguments.node)
-    context.output.done({"removed": arguments.node}, f"Removed {arguments.node} from the cluster.")
-    return Exit.OK
 
 
 def recover_cluster(context: Context, arguments: Namespace) -> Exit:

@@ -87,6 +87,18 @@ async def test_leave(node: ApiNode, api: TestClient) -> None:
     assert node.cluster.left
 
 
+async def test_another_node_is_asked_to_leave(node: ApiNode, api: TestClient) -> None:
+    a1, a2, a3 = (Member(name, "192.0.2.1", 8946, {"rpc_addr": "192.0.2.1:6868"}) for name in ("a1", "a2", "a3"))
+    node.cluster.others, node.cluster.deaf = [a1, a2, a3.with_status(MemberStatus.FAILED)], ["a2"]
+    assert (await (await api.post("/v1/nodes/a1/leave")).json())["Name"] == "a1"
+    assert "(no answer): stop its agent with TERM" in await problem(await api.post("/v1/nodes/a2/leave"), 409)
+    assert "dkron cluster remove" in await problem(await api.post("/v1/nodes/a3/leave"), 409)
+    await problem(await api.post("/v1/nodes/a4/leave"), 404)
+    assert (node.cluster.dismissed, node.cluster.left) == (["a1"], False)
+    assert (await api.post(f"/v1/nodes/{NODE}/leave")).status == 200
+    assert (node.cluster.dismissed, node.cluster.left) == (["a1"], True)
+
+
 async def test_pause(node: ApiNode, api: TestClient) -> None:
     async with api.get("/v1/pause") as response:
         assert await response.json() == {"paused": False}

@@ -146,7 +146,7 @@ async def test_tokens(opened: Open) -> None:
             ("Bearer wrong", "the token is not known"), ("Bearer \u00ff", "the token is not known"),
         ):  # fmt: skip
             headers = {} if sent is None else {"Authorization": sent}
-            for path in ("/v1/jobs", "/metrics", "/v1/openapi.yaml", "/nothing", "/"):
+            for path in ("/v1/jobs", "/metrics", "/debug/vars", "/v1/openapi.yaml", "/nothing", "/"):
                 response = await api.get(path, headers=headers)
                 assert response.headers["WWW-Authenticate"].startswith("Bearer")
                 assert told in await problem(response, 401)
@@ -160,6 +160,7 @@ async def test_tokens(opened: Open) -> None:
             ("POST", "/v1/jobs"),
             ("DELETE", "/v1/jobs/x"),
             ("POST", "/v1/leave"),
+            ("POST", "/v1/nodes/node1/leave"),
             ("POST", "/v1/pause"),
         ):
             await problem(await api.request(method, path, json=job(), headers=read), 403)

@@ -635,16 +635,15 @@ def test_leave_only_stops_the_named_node(dkron: Dkron, server: FakeServer) -> No
     members = [
         member("n2", http_addr=server.url.removeprefix("http://")),
         member("n3"),
-        member("n4", http_addr="x:1", dkron_server="false"),
     ]
     server.on("GET", "/v1/members", members)
     server.on("GET", "/v1", {"agent": {"name": "n1"}})
     server.on("POST", "/v1/leave", [])
 
-    wrong, unknown, without, agent_only = (dkron("leave", "--node", name) for name in ("n2", "n9", "n3", "n4"))
-    assert (wrong.code, unknown.code, without.code, agent_only.code) == (1, 3, 1, 1)
+    wrong, unknown, without = (dkron("leave", "--node", name) for name in ("n2", "n9", "n3"))
+    assert (wrong.code, unknown.code, without.code) == (1, 3, 1)
     assert "belongs to n1; pass the right address with --api" in wrong.err
-    assert "the members are: n2, n3, n4" in unknown.err
+    assert "the members are: n2, n3" in unknown.err
     assert server.seen("POST") == []
 
 

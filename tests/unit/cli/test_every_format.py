@@ -308,6 +308,7 @@ COMMANDS: dict[str, tuple[tuple[str, ...], dict[tuple[str, str], Any]]] = {
     "notification show": ((NOTIFICATION["id"],), {("GET", "/v1/notifications"): [NOTIFICATION]}),
     "pause": (("moving",), {("POST", "/v1/pause"): PAUSE}),
     "raft list-peers": ((), {("GET", "/v1/raft/peers"): PEERS}),
+    "raft remove-peer": (("--peer-id", "n3"), {("DELETE", "/v1/nodes/n3"): {}}),
     "role create": (
         ("team-a", "--level", "editor", "--replace"),
         {("PUT", "/v1/roles/team-a"): ROLE},

@@ -1,0 +1,132 @@
+"""What the commands about nodes share: finding one by its name or its RPC address, reaching it, and removing it."""
+
+from __future__ import annotations
+
+import argparse
+import socket
+from typing import TYPE_CHECKING
+from urllib.parse import urlsplit
+
+from dkronpy.cli.context import CommandError, Exit
+from dkronpy.client import DEFAULT_URL, Unreachable
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from dkronpy.cli.context import Context
+    from dkronpy.client import Client, Member
+    from dkronpy.config.addresses import Address
+
+ADDRESS_TAG, SCHEME_TAG = "http_addr", "http_scheme"
+"""The tags with the address of a server's API, and with `https` if it has TLS."""
+
+
+def is_server(member: Member) -> bool:
+    return member["Tags"].get("dkron_server") == "true"
+
+
+def named(members: Sequence[Member], name: str) -> Member:
+    """Return the member with this name. Raises CommandError."""
+    for member in members:
+        if member["Name"] == name:
+            return member
+    known = ", ".join(member["Name"] for member in members)
+    raise CommandError(f"no member {name}; the members are: {known}", Exit.NOT_FOUND)
+
+
+def client_of(context: Context, known: Client, server: Member) -> Client:
+    """Return a client of a server, at the address in its tags. `known` is the client that told them: a token that was
+    sent over TLS is not sent without it. Raises CommandError if another server answers there."""
+    name, tags = server["Name"], server["Tags"]
+    host, _, port = tags.get(ADDRESS_TAG, "").rpartition(":")
+    if not host:
+        raise CommandError(f"{name} does not tell the address of its API: pass it with --api")
+    scheme = "https" if tags.get(SCHEME_TAG) == "https" else urlsplit(known.url).scheme
+    host = server["Addr"] if host.strip("[]") in ("0.0.0.0", "::") else host.strip("[]")
+    client = context.client_for(_url(scheme, host, port))
+    if (answering := client.index()["agent"]["name"]) != name:
+        raise CommandError(
+            f"{client.url}, the address of {name}, belongs to {answering}; pass the right address with --api"
+        )
+    return client
+
+
+def remove_node(context: Context, client: Client, name: str) -> Exit:
+    client.remove_node(name)
+    context.output.done({"removed": name}, f"Removed {name} from the cluster.")
+    return Exit.OK
+
+
+def _url(scheme: str, host: str, port: object) -> str:
+    return f"{scheme}://[{host}]:{port}" if ":" in host else f"{scheme}://{host}:{port}"
+
+
+# ---- --rpc-addr. Dkron's commands connect to that port. Here it only names a node, and the API does the work, so that
+# tokens and roles apply.
+
+
+def add_rpc_addr(command: argparse._ActionsContainer, about: str) -> None:
+    """Add the option without a default, so that it can stand before or after a subcommand."""
+    command.add_argument("--rpc-addr", metavar="HOST:PORT", type=_address, default=argparse.SUPPRESS, help=about)
+
+
+def _address(text: str) -> Address:
+    from dkronpy.config.addresses import parse_address  # slow to load
+    from dkronpy.config.settings import RPC_PORT
+
+    try:
+        return parse_address(text, RPC_PORT)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from error
+
+
+def listening_at(context: Context, address: Address) -> tuple[Client, Member]:
+    """Return a client of the cluster, and the member with this RPC address. Raises CommandError."""
+    client, members = _cluster(context, address)
+    for hosts in _meanings(address.host):
+        matches = [member for member in members if _listens(member, hosts, address.port)]
+        matches = [member for member in matches if member["statusText"] == "alive"] or matches  # addresses are reused
+        if len(matches) == 1:
+            return client, matches[0]
+        if matches:
+            raise CommandError(f"--rpc-addr {address} fits several members: {_addresses(matches)}")
+    raise CommandError(
+        f"no member has the RPC address {address}; {client.url} knows: {_addresses(members)}", Exit.NOT_FOUND
+    )
+
+
+def _cluster(context: Context, address: Address) -> tuple[Client, list[Member]]:
+    """Return a client and its members. Dkron's scripts have no --api, so if this machine has no server, ask the host of
+    the address. A token is never sent to such a guess."""
+    try:
+        return context.client, context.client.members()
+    except Unreachable:
+        if context.url != DEFAULT_URL or context.token or address.unspecified:
+            raise
+    client = context.client_for(_url("http", address.host, urlsplit(DEFAULT_URL).port))
+    return client, client.members()
+
+
+def _meanings(host: str) -> list[set[str]]:
+    """Return the hosts that a node may advertise if it is reached at this one, the best match first."""
+    from dkronpy.config.addresses import Address, interface_addresses
+
+    try:
+        resolved = {str(entry[4][0]) for entry in socket.getaddrinfo(host, None)}
+    except (OSError, UnicodeError):
+        return [{host.lower()}]  # only the nodes may be able to resolve it
+    addresses = [Address(ip, 0) for ip in resolved]
+    here = any(address.loopback or address.unspecified for address in addresses)
+    own = {ip for ip in interface_addresses().values() if not Address(ip, 0).loopback} if here else set[str]()
+    if any(address.unspecified for address in addresses):
+        own.add("127.0.0.1")
+    return [{host.lower(), *resolved}, own]
+
+
+def _listens(member: Member, hosts: set[str], port: int) -> bool:
+    host, _, its_port = member["Tags"].get("rpc_addr", "").rpartition(":")
+    return its_port == str(port) and not hosts.isdisjoint({host.strip("[]").lower(), member["Addr"]})
+
+
+def _addresses(members: Sequence[Member]) -> str:
+    return ", ".join(f"{member['Name']} ({member['Tags'].get('rpc_addr', 'none')})" for member in members)
