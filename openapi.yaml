@@ -20,8 +20,8 @@ info:
     * Errors are problem documents (RFC 9457) that name the field and the fix.
     * `x-needs` says what each operation needs. Jobs that the caller's roles don't cover are left out of all lists, counts,
       searches and events, and requests that name one get a 404.
-    * Requests from pages of other sites are rejected unless `--cors-origin` allows them, and so are requests for a host that is
-      not this node. A server with TLS answers plain HTTP from other machines with a 426. If the servers have tokens, every route except `/health`, `/readiness` and `/liveness` needs one.
+    * Requests from pages of other sites are rejected unless `--cors-origin` allows them, and so are requests for a public name that is
+      not this node's. A server with TLS answers plain HTTP from other machines with a 426. If the servers have tokens, every route except `/health`, `/readiness` and `/liveness` needs one.
   license:
     name: Apache-2.0
     url: https://www.apache.org/licenses/LICENSE-2.0
@@ -102,6 +102,21 @@ paths:
         "200":
           description: The metrics.
           content: {text/plain: {schema: {type: string}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+
+  /debug/vars:
+    get:
+      tags: [cluster]
+      operationId: debugVariables
+      x-needs: view-all
+      summary: The variables that Dkron publishes by Go's expvar, for monitors that read them.
+      responses:
+        "200":
+          description: The variables.
+          content: {application/json: {schema: {$ref: "#/components/schemas/DebugVariables"}}}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
@@ -469,6 +484,26 @@ paths:
         "421": {$ref: "#/components/responses/Misdirected"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "507": {$ref: "#/components/responses/Full"}
+
+  /v1/nodes/{node}/leave:
+    parameters: [{$ref: "#/components/parameters/Node"}]
+    post:
+      tags: [cluster]
+      operationId: dismiss
+      x-needs: admin
+      summary: Make a node leave the cluster and stop, also one that is not a server. Its runs in flight continue.
+      responses:
+        "200":
+          description: The node has agreed to leave.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Member"}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "409":
+          description: The node is not running, or does not answer.
+          content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
+        "421": {$ref: "#/components/responses/Misdirected"}
 
   /v1/nodes/{node}/undrain:
     parameters: [{$ref: "#/components/parameters/Node"}]
@@ -4583,6 +4618,22 @@ components:
         killed: {type: integer}
         skipped: {type: integer}
         missed: {type: integer}
+    DebugVariables:
+      type: object
+      description: What Dkron publishes by Go's expvar.
+      required: [cmdline, cron_entries, memstats, node, scheduler_started]
+      properties:
+        cmdline:
+          type: array
+          items: {type: string}
+          description: The program and its command. Options are left out, because they may contain secrets.
+        cron_entries:
+          type: object
+          additionalProperties: {type: string}
+          description: On the leader, a line about each job that is enabled and has a schedule, by name. Empty on other servers.
+        memstats: {$ref: '#/components/schemas/Memory'}
+        node: {type: string}
+        scheduler_started: {type: integer, description: '1 on the leader, else 0.'}
     Difference:
       type: object
       description: The values of a field before and after a change.
@@ -5167,6 +5218,19 @@ components:
         left: {type: integer}
         servers: {type: integer}
         drained: {type: integer}
+    Memory:
+      type: object
+      description: The memory of the server's process, under the names that Go has for it.
+      required: [Alloc, HeapAlloc, Sys, NumGC, PauseNs]
+      properties:
+        Alloc: {type: integer, description: The resident bytes.}
+        HeapAlloc: {type: integer, description: The same.}
+        Sys: {type: integer, description: The same.}
+        NumGC: {type: integer, description: How often garbage was collected.}
+        PauseNs:
+          type: array
+          items: {type: integer}
+          description: Always empty. Datadog's check fails without it.
     MinuteCounts:
       type: object
       description: The number of executions that ended in each of the last 60 minutes.

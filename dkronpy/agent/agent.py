@@ -16,6 +16,7 @@ import uvloop
 from aiohttp import web
 
 from dkronpy import __version__, logs
+from dkronpy.agent import leaving
 from dkronpy.agent.executors import Executors
 from dkronpy.agent.listening import Certificates, listen
 from dkronpy.agent.server import Server
@@ -191,6 +192,10 @@ class Agent:
         self._leaving = True
         self._stop.set()
 
+    async def dismiss(self, node: Member) -> None:
+        async with open_session() as session:
+            await leaving.ask(Dialer(session, self._certificates.rpc), self.settings.node_name, self._gossip.keys, node)
+
     def _limits(self) -> Limits:
         """Return what may run here."""
         return Limits(self.settings.allow_su, self.settings.allow_executors, self.settings.allow_commands)
@@ -351,6 +356,7 @@ class Agent:
         app = rpc.build(name)
         app.router.add_get(leader_session.PATH, leader_session.handler(self._node, keys))
         app.router.add_get(clocks.PATH, clocks.handler(name, keys))
+        app.router.add_get(leaving.PATH, leaving.handler(name, keys, self.leave))
         if self._server is not None:
             for path, handler in self._server.lanes().items():
                 app.router.add_get(path, handler)

@@ -84,6 +84,10 @@ class Cluster(Protocol):
         """Leave the cluster and stop. Returns before this is complete."""
         ...
 
+    async def dismiss(self, node: Member) -> None:
+        """Make another node `leave`. Raises ConnectionError."""
+        ...
+
 
 @dataclass(frozen=True)
 class Services:

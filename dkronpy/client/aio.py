@@ -526,9 +526,9 @@ class AsyncClient:
         """Return a summary of this server: `agent` (with its name), `serf` and `tags`."""
         return await self._ask("GET", "/v1")
 
-    async def leave(self) -> None:
-        """Make this server leave the cluster and stop."""
-        await self._ask("POST", "/v1/leave")
+    async def leave(self, node: str = "") -> None:
+        """Make a node leave the cluster and stop; by default this server."""
+        await self._ask("POST", f"/v1/nodes/{quote(node, safe='')}/leave" if node else "/v1/leave")
 
     async def drill(self, fault: str, *, duration: str | None = None, node: str = "", dry_run: bool = False) -> Drill:
         """In about 3 s, `kill` the leader's agent, or `freeze` it for a `duration`. With `node`, only if that server

@@ -538,9 +538,9 @@ class Client:
         """Return a summary of this server: `agent` (with its name), `serf` and `tags`."""
         return self._ask("GET", "/v1")
 
-    def leave(self) -> None:
-        """Make this server leave the cluster and stop."""
-        self._ask("POST", "/v1/leave")
+    def leave(self, node: str = "") -> None:
+        """Make a node leave the cluster and stop; by default this server."""
+        self._ask("POST", f"/v1/nodes/{quote(node, safe='')}/leave" if node else "/v1/leave")
 
     def drill(self, fault: str, *, duration: str | None = None, node: str = "", dry_run: bool = False) -> Drill:
         """In about 3 s, `kill` the leader's agent, or `freeze` it for a `duration`. With `node`, only if that server

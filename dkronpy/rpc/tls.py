@@ -157,6 +157,8 @@ def websocket_handler(serve: Callable[[web.WebSocketResponse], Awaitable[None]],
     aiohttp's WebSocketResponse."""
 
     async def handle(request: web.Request) -> web.StreamResponse:
+        if "Origin" in request.headers:  # browsers let any page open a WebSocket, also to a node without a key
+            return web.Response(status=403, text="web pages may not use this port")
         socket = web.WebSocketResponse(**options)
         try:
             await socket.prepare(request)

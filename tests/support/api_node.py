@@ -86,6 +86,8 @@ class FakeCluster:
     membership: Membership = field(default_factory=Membership)
     standings: list[Standing] = field(default_factory=list)
     removed: list[str] = field(default_factory=list)
+    dismissed: list[str] = field(default_factory=list)
+    deaf: list[str] = field(default_factory=list)
     conditions: dict[str, Condition] = field(default_factory=dict)
     strikes: list[Strike] = field(default_factory=list)
 
@@ -116,6 +118,11 @@ class FakeCluster:
 
     async def leave(self) -> None:
         self.left = True
+
+    async def dismiss(self, node: Member) -> None:
+        if node.name in self.deaf:
+            raise ConnectionError("no answer")
+        self.dismissed.append(node.name)
 
     async def ask(self, server: Member, strike: Strike | None) -> Condition:
         self.strikes += [] if strike is None else [strike]

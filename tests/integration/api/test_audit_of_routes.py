@@ -12,6 +12,7 @@ from dkronpy.catalog.keys import encode
 from dkronpy.config import Scope, Token
 from dkronpy.gossip.gossip import KeyReport
 from dkronpy.model.execution import Execution, State
+from dkronpy.model.member import Member
 from dkronpy.model.records import Cursor
 from dkronpy.replication.files import Membership, Seat
 from dkronpy.store.contract import Put
@@ -91,6 +92,7 @@ STEPS: list[tuple[str, str, str, Any, tuple[str, str, str]]] = [
     ("createToken", "POST", "/v1/tokens", {"name": "ci", "roles": ["team"]}, ("created", "token", "ci")),
     ("revokeToken", "DELETE", "/v1/tokens/ci", None, ("deleted", "token", "ci")),
     ("deleteRole", "DELETE", "/v1/roles/team", None, ("deleted", "role", "team")),
+    ("dismiss", "POST", "/v1/nodes/a1/leave", None, ("left", "node", "a1")),
     ("leave", "POST", "/v1/leave", None, ("left", "node", NODE)),
 ]
 
@@ -111,6 +113,7 @@ async def test_every_route_that_writes_leaves_an_act(tmp_path: Path) -> None:
     token = Token(Scope.WRITE, "anna", hashlib.sha256(b"write-secret").digest())
     async with api_node(tmp_path, tokens=(token,)) as node, TestClient(TestServer(node.app)) as api:
         node.now, node.cluster.keys = NOW, FakeKeyring(KeyReport(1, 1, primary={KEY["key"]: 1}))
+        node.cluster.others = [Member("a1", "192.0.2.1", 8946, {"rpc_addr": "192.0.2.1:6868"})]
         node.cluster.membership = Membership(seats=(Seat(1, "gone", ""),))
         await node.write(Put(node.keys.cursor(), encode(Cursor(2 * NOW))))
         running = Execution("a", NOW, 1, NODE, State.RUNNING, decided=NOW)
