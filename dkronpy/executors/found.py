@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 _OWN: Final[dict[str, str]] = {
     "docker": "dkronpy.executors.docker.executor:Docker",
+    "ecs": "dkronpy.executors.ecs.executor:Ecs",
     "gcppubsub": "dkronpy.executors.gcppubsub:GcpPubSub",
     "grpc": "dkronpy.executors.grpc.executor:Grpc",
     "kafka": "dkronpy.executors.kafka:Kafka",

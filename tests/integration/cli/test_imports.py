@@ -222,20 +222,20 @@ def test_counters_are_imported_again(agent: Agent, dkron: Dkron, tmp_path: Path)
 
 def test_jobs_that_cannot_be_imported_are_reported(agent: Agent, dkron: Dkron, tmp_path: Path) -> None:
     good, child = V1["jobs"][4], V1["jobs"][0]
-    ecs = {**good, "name": "on-ecs", "executor": "ecs"}
-    below = {**child, "name": "below", "parent_job": "on-ecs"}
+    unknown = {**good, "name": "on-jcl", "executor": "jcl"}
+    below = {**child, "name": "below", "parent_job": "on-jcl"}
     file = tmp_path / "jobs.json"
-    file.write_text(json.dumps([below, child, ecs, good]))
+    file.write_text(json.dumps([below, child, unknown, good]))
     taken = json.loads(dkron("import", "dkron", str(file), "--format", "json", code=1))
     assert {job["name"]: job["action"] for job in taken} == {
         "job1": "created",
         "after-job1": "created",
         "below": "refused",
-        "on-ecs": "refused",
+        "on-jcl": "refused",
     }
     problems = {job["name"]: job["problem"] for job in taken}
-    assert problems["on-ecs"].startswith("executor: there is no 'ecs' here: install a package that has it on a node")
-    assert "'on-ecs' can't be imported" in problems["below"]
+    assert problems["on-jcl"].startswith("executor: there is no 'jcl' here: install a package that has it on a node")
+    assert "'on-jcl' can't be imported" in problems["below"]
     assert jobs(agent).keys() == {"job1", "after-job1"}
 
 

@@ -1,0 +1,1 @@
+"""The executor `ecs`: runs a task in Amazon ECS."""

@@ -1,0 +1,92 @@
+"""The request that starts a task, and what the task's end means for the run."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from dkronpy.executors.contract import Context, Failed
+from dkronpy.executors.ecs.options import EcsOptions, Json
+
+# ---- The request.
+
+
+def run_request(options: EcsOptions, context: Context, definition: Json) -> Json:
+    """Return the fields of RunTask that follow from the job. Raises Failed."""
+    container = _main_container(options, definition)
+    override: Json = {"name": container["name"], "environment": _environment(options, context, container)}
+    if options.overrides:
+        override["command"] = list(options.overrides)
+    request: Json = {
+        "cluster": options.cluster,
+        "taskDefinition": definition["taskDefinitionArn"],
+        "overrides": {"containerOverrides": [override]},
+    }
+    if options.fargate:
+        request["launchType"] = "FARGATE"
+    if options.subnet:
+        public = "ENABLED" if options.fargate and options.assign_public_ip else "DISABLED"
+        network: Json = {"subnets": list(options.subnet), "assignPublicIp": public}
+        if options.security_group:
+            network["securityGroups"] = list(options.security_group)
+        request["networkConfiguration"] = {"awsvpcConfiguration": network}
+    if options.propagate_tags != "NONE":
+        request["propagateTags"] = options.propagate_tags
+    if options.enable_execute_command:
+        request["enableExecuteCommand"] = True
+    return request
+
+
+def _main_container(options: EcsOptions, definition: Json) -> Json:
+    containers: dict[str, Json] = {container["name"]: container for container in definition["containerDefinitions"]}
+    fix = f"write {' or '.join(containers)}"
+    if not options.service:
+        if options.overrides and len(containers) > 1:
+            raise Failed(f"service: is empty, but overrides is for one of several containers: {fix}")
+        return next(iter(containers.values()))
+    if options.service not in containers:
+        raise Failed(f"service: the task definition has no container {options.service}: {fix}")
+    return containers[options.service]
+
+
+def _environment(options: EcsOptions, context: Context, container: Json) -> list[Json]:
+    """Return the variables to add. The container's own replace those of the cluster, and are replaced by the job's and
+    the trigger's."""
+    own = {variable["name"] for key in ("environment", "secrets") for variable in container.get(key, ())}
+    kept = own - options.env.keys() - context.overrides.keys()
+    return [{"name": name, "value": text} for name, text in context.env.items() if name not in kept]
+
+
+# ---- The end.
+
+_BY_ITSELF: Final = "EssentialContainerExited"
+_SIGNALLED: Final = (137, 143)
+"""The exit codes after KILL and TERM, with which ECS ends the other containers once an essential one has ended."""
+
+
+class TaskEnd(NamedTuple):
+    """How a task has ended. `problem` says what the exit code doesn't."""
+
+    exit_code: int
+    problem: str = ""
+
+
+def task_end(task: Json, definition: Json, service: str) -> TaskEnd:
+    """Return the end of a task that has stopped. Its essential containers count, and the one called `service`."""
+    optional = {each["name"] for each in definition["containerDefinitions"] if each.get("essential") is False}
+    counted = {each["name"] for each in definition["containerDefinitions"]} - (optional - {service})
+    containers: list[Json] = [each for each in task.get("containers", ()) if each["name"] in counted]
+    failed = sorted((each for each in containers if each.get("exitCode") != 0), key=_only_signalled)
+    by_itself = task.get("stopCode", _BY_ITSELF) == _BY_ITSELF
+    if by_itself and len(failed) < len(containers):
+        failed = [each for each in failed if each["name"] == service or not _only_signalled(each)]
+        if not failed:
+            return TaskEnd(0)
+    exit_code: int | None = next((each["exitCode"] for each in failed if "exitCode" in each), None)
+    reasons = [f"container {each['name']}: {each['reason']}" for each in failed if each.get("reason")]
+    if not by_itself or exit_code is None:
+        reasons.insert(0, f"ECS has stopped the task: {task.get('stoppedReason') or 'it gives no reason'}")
+    return TaskEnd(exit_code or 1, "; ".join(reasons))
+
+
+def _only_signalled(container: Json) -> bool:
+    return container.get("exitCode") in _SIGNALLED and not container.get("reason")

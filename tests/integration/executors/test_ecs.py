@@ -1,0 +1,385 @@
+"""The executor `ecs`, with moto as ECS and CloudWatch Logs."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import os
+import time
+import uuid
+
+import pytest
+
+from dkronpy.executors import Context, Failed
+from dkronpy.executors.ecs import aws, running
+from dkronpy.executors.found import find, read
+from dkronpy.runner.process import MARK
+from tests.integration.cli.conftest import Dkron
+from tests.support.ecs import LOST, REGION, Moto, error, in_front_of
+from tests.support.processes import Agent, until
+from tests.support.servers import shared
+
+pytestmark = pytest.mark.needs("moto_server")
+THROTTLED = error(400, "ThrottlingException")
+BROKEN = error(500, "ServerException")
+DENIED = error(400, "AccessDeniedException", "not authorized")
+
+
+@pytest.fixture
+def ecs(monkeypatch, tmp_path):
+    with in_front_of(shared(Moto)) as front:
+        for name in [name for name in os.environ if name.startswith("AWS_")]:
+            monkeypatch.delenv(name)
+        for name, value in front.environment(tmp_path).items():
+            monkeypatch.setenv(name, value)
+        monkeypatch.setattr(running, "LOOK", 0.02)
+        monkeypatch.setattr(aws, "FIRST_PAUSE", 0.01)
+        yield front
+
+
+@pytest.fixture
+def name(ecs):
+    """The name of a cluster, a log group and a task definition that only this test uses."""
+    name = uuid.uuid4().hex
+    ecs.moto.call("ecs:CreateCluster", clusterName=name)
+    ecs.moto.call("logs:CreateLogGroup", logGroupName=name)
+    ecs.moto.call("ecs:RegisterTaskDefinition", family=name, containerDefinitions=[container("main", name)])
+    return name
+
+
+@pytest.fixture
+def job(name):
+    return {"taskdefName": name, "cluster": name, "region": REGION, "fargate": "true"}
+
+
+def container(name, group, region=REGION):
+    where = {"awslogs-group": group, "awslogs-region": region, "awslogs-stream-prefix": "dkron"}
+    return {"name": name, "image": "i", "memory": 100, "logConfiguration": {"logDriver": "awslogs", "options": where}}
+
+
+def write(ecs, group, *lines, container="main", region=REGION, at=None):
+    """Add lines to the log of the task, all with the same time."""
+    stream = {"logGroupName": group, "logStreamName": f"dkron/{container}/{ecs.tasks[-1].rpartition('/')[2]}"}
+    known = ecs.moto.call("logs:DescribeLogStreams", region, logGroupName=group)["logStreams"]
+    if stream["logStreamName"] not in [each["logStreamName"] for each in known]:
+        ecs.moto.call("logs:CreateLogStream", region, **stream)
+    now = at or time.time_ns() // 10**6
+    ecs.moto.call("logs:PutLogEvents", region, **stream, logEvents=[{"timestamp": now, "message": m} for m in lines])
+
+
+class Run:
+    """An execution in this process."""
+
+    def __init__(self, config, capsys):
+        options, problems = read("ecs", find("ecs"), config)
+        assert not problems
+        self.executor = find("ecs")(options, Context("job", "1-1-node", "node", {"JOB_NAME": "job", **options.env}))
+        self.task = self.executor.task = asyncio.create_task(self.executor.run())
+        self._capsys = capsys
+        self._output = ""
+
+    @property
+    def output(self):
+        self._output += self._capsys.readouterr().out
+        return self._output
+
+    async def until(self, condition):
+        while not condition():
+            assert not self.task.done(), (self.task.result(), self.output)
+            await asyncio.sleep(0.01)
+
+
+@pytest.fixture
+def start(capsys):
+    return lambda config, **more: Run(config | more, capsys)
+
+
+# ---- An ordinary run.
+
+
+async def test_the_log_is_live_and_complete_and_the_exit_code_is_the_tasks(ecs, name, job, start):
+    run = start(job)
+    await run.until(lambda: ecs.sent("FilterLogEvents"))
+    now = time.time_ns() // 10**6
+    write(ecs, name, "same", "same", at=now)
+    await run.until(lambda: run.output == "same\nsame\n")
+    write(ecs, name, "late", at=now - 2000)
+    await run.until(lambda: run.output.endswith("late\n"))
+    write(ecs, name, "last", at=now + 60_000)
+    ecs.end(3)
+    assert await run.task == 3
+    assert run.output == "same\nsame\nlate\nlast\n"
+    assert not ecs.sent("StopTask")
+
+
+async def test_a_log_with_several_pages(ecs, job, run):
+    def page(*numbers, **more):
+        return 200, {"events": [{"eventId": str(n), "timestamp": 1, "message": str(n)} for n in numbers], **more}
+
+    ecs.faults["FilterLogEvents"] = [page(1, nextToken="a"), page(nextToken="b"), THROTTLED, page(1, 2), page(1, 2, 3)]
+    ecs.end()
+    assert await run("ecs", **job) == "1\n2\n3\n"
+    assert [request.get("nextToken") for request in ecs.sent("FilterLogEvents")[:4]] == [None, "a", "b", None]
+
+
+async def test_several_containers_and_a_log_in_another_region(ecs, name, job, start):
+    ecs.moto.call("logs:CreateLogGroup", "us-east-2", logGroupName=name)
+    containers = [container("main", name), container("proxy", name, "us-east-2")]
+    ecs.moto.call("ecs:RegisterTaskDefinition", family=name, containerDefinitions=containers)
+    run = start(job)
+    await run.until(lambda: ecs.tasks)
+    write(ecs, name, "a")
+    write(ecs, name, "b", container="proxy", region="us-east-2")
+    ecs.end()
+    assert await run.task == 0
+    assert sorted(run.output.splitlines()) == ["[main] a", "[proxy] b"]
+
+
+async def test_a_log_that_cannot_be_read_does_not_fail_the_run(ecs, job, run):
+    ecs.faults["FilterLogEvents"] = [DENIED] * 10
+    ecs.end()
+    assert await run("ecs", **job) == (
+        "dkron: the log of container main can't be read to its end: logs:FilterLogEvents: not authorized: "
+        "give the node's credentials the rights in docs/executors.md\n"
+    )
+
+
+async def test_the_region_of_the_node(ecs, job, run, monkeypatch):
+    with pytest.raises(Failed, match=r"^this node has no region: write the option region"):
+        await run("ecs", **job | {"region": ""})
+    monkeypatch.setenv("AWS_REGION", REGION)
+    ecs.end()
+    assert await run("ecs", **job | {"region": ""}) == ""
+
+
+# ---- taskdefBody.
+
+
+async def test_a_body_is_registered_once_for_each_change(ecs, name, job, run):
+    ecs.end()
+    for image in ("a", "a", "b"):
+        body = {"family": f"{name}-own", "containerDefinitions": [{"name": "main", "image": image, "memory": 100}]}
+        assert await run("ecs", **job | {"taskdefName": "", "taskdefBody": json.dumps(body), "logGroup": "/new"}) == ""
+    assert [request["taskDefinition"].rpartition(":")[2] for request in ecs.sent("RunTask")] == ["1", "1", "2"]
+    (logged,) = ecs.sent("RegisterTaskDefinition")[0]["containerDefinitions"]
+    assert logged["logConfiguration"] == container("main", "/new")["logConfiguration"]
+    assert ecs.moto.call("logs:DescribeLogGroups", logGroupNamePrefix="/new")["logGroups"]
+
+
+async def test_a_body_as_go_and_the_console_write_it(ecs, name, job, run):
+    ecs.end()
+    body = f"""{{Family: {name}, revision: 7, cpu: 256, taskRoleArn: null,
+        ContainerDefinitions: [{{Name: main, Image: i, Memory: 100, environment: [{{name: A, value: 1.10}}]}}]}}"""
+    assert (await run("ecs", **job | {"taskdefName": "", "taskdefBody": body})).splitlines() == [
+        "dkron: taskdefBody: ignored, because a task definition can't set it: revision",
+        "dkron: the task's output is not here: none of its containers has the log driver awslogs",
+    ]
+    (sent,) = ecs.sent("RegisterTaskDefinition")
+    del sent["containerDefinitions"][0]["dockerLabels"]
+    main = {"name": "main", "image": "i", "memory": 100, "environment": [{"name": "A", "value": "1.10"}]}
+    assert sent == {"family": name, "cpu": "256", "containerDefinitions": [main]}
+
+
+async def test_a_body_with_a_wrong_value(ecs, name, job, run):
+    body = f"{{family: {name}, containerDefinitions: [{{name: main, image: i, memory: much}}]}}"
+    with pytest.raises(Failed, match=r"^ecs:RegisterTaskDefinition: .*containerDefinitions\[0\]\.memory"):
+        await run("ecs", **job | {"taskdefName": "", "taskdefBody": body})
+
+
+# ---- Errors.
+
+
+@pytest.mark.parametrize(
+    ("wrong", "message"),
+    [
+        ({"taskdefName": "none"}, "^ecs:DescribeTaskDefinition: Unable to describe task definition"),
+        ({"cluster": "none"}, "^ecs:RunTask: Cluster not found"),
+        ({"region": "eu west"}, "region_name 'eu west'"),
+    ],
+)
+async def test_what_does_not_exist(ecs, job, run, wrong, message):
+    with pytest.raises(Failed, match=message):
+        await run("ecs", **job | wrong)
+    assert not ecs.tasks
+
+
+async def test_passing_errors_start_one_task(ecs, job, run):
+    missing = (200, {"tasks": [], "failures": [{"reason": "MISSING"}]})
+    ecs.faults = {
+        "DescribeTaskDefinition": [THROTTLED, BROKEN],
+        "RunTask": [THROTTLED, LOST, BROKEN, LOST],
+        "DescribeTasks": [missing, BROKEN, LOST, error(429, "TooManyRequests")],
+        "FilterLogEvents": [THROTTLED, LOST],
+    }
+    ecs.end()
+    assert await run("ecs", **job) == ""
+    assert not any(ecs.faults.values())
+    assert len(ecs.tasks) == 1
+
+
+async def test_a_start_that_stays_unclear(ecs, job, run):
+    ecs.faults["RunTask"] = [LOST, DENIED]
+    with pytest.raises(Failed, match=r"; a task may have started: look for one that was started by dkron-"):
+        await run("ecs", **job)
+
+
+async def test_a_start_that_is_refused_for_too_long(ecs, job, run, monkeypatch):
+    monkeypatch.setattr(running, "PATIENCE", 0)
+    ecs.faults["RunTask"] = [THROTTLED]
+    with pytest.raises(Failed, match=r"^ecs:RunTask: no$"):
+        await run("ecs", **job)
+
+
+async def test_a_cluster_without_room(ecs, job, run):
+    ecs.faults["RunTask"] = [(200, {"tasks": [], "failures": [{"reason": "RESOURCE:MEMORY"}]})]
+    with pytest.raises(Failed, match=r"^ECS can't place the task: RESOURCE:MEMORY$"):
+        await run("ecs", **job)
+
+
+async def test_a_task_that_cannot_be_followed_is_stopped(ecs, job, start):
+    ecs.faults["DescribeTasks"] = [DENIED]
+    run = start(job)
+    assert await run.task == 1
+    assert run.output.startswith("dkron: the task can't be followed: ecs:DescribeTasks: not authorized")
+    assert [request["task"] for request in ecs.sent("StopTask")] == ecs.tasks
+
+
+async def test_a_task_that_ecs_has_forgotten(ecs, job, run, monkeypatch):
+    monkeypatch.setattr(running, "OUTAGE", 0)
+    ecs.faults["DescribeTasks"] = [(200, {"tasks": [], "failures": [{"reason": "MISSING"}]})]
+    with pytest.raises(Failed, match=r"^ECS does not know the task arn:"):
+        await run("ecs", **job)
+
+
+# ---- Stopping.
+
+
+async def test_a_stopped_run_stops_its_task_and_has_its_last_words(ecs, name, job, start):
+    ecs.stubborn = True
+    ecs.faults["StopTask"] = [THROTTLED, error(400, "InvalidParameterException", "The referenced task was not found")]
+    run = start(job)
+    await run.until(lambda: ecs.sent("DescribeTasks"))
+    await run.executor.end(100)
+    await run.until(lambda: len(ecs.sent("StopTask")) == 3)
+    write(ecs, name, "bye")
+    ecs.end(143, "UserInitiated", "asked")
+    assert await run.task == 143
+    assert run.output == "bye\ndkron: ECS has stopped the task: asked\n"
+
+
+async def test_a_run_that_is_stopped_while_its_start_is_unclear(ecs, job, start):
+    ecs.faults["RunTask"] = [LOST, *[BROKEN] * 100]
+    run = start(job)
+    await run.until(lambda: ecs.tasks)
+    await run.executor.end(100)
+    ecs.faults["RunTask"] = []
+    assert await run.task == 143
+    assert [request["task"] for request in ecs.sent("StopTask")] == ecs.tasks
+
+
+async def test_a_run_that_is_stopped_before_its_start(ecs, job, start):
+    ecs.faults["DescribeTaskDefinition"] = [BROKEN] * 100
+    run = start(job)
+    await run.until(lambda: ecs.requests)
+    await run.executor.end(100)
+    with pytest.raises(asyncio.CancelledError):
+        await run.task
+    assert not ecs.sent("RunTask")
+
+
+@pytest.mark.parametrize(
+    ("faults", "hurry", "message"),
+    [
+        ([], 100, "^the run does not wait any longer for the task, which ECS is stopping$"),
+        ([DENIED], 100, r"^the task arn:\S+ can't be stopped, and may still run: ecs:StopTask: not authorized"),
+        ([BROKEN] * 100, 0, r"^AWS does not answer in time; the task arn:\S+ may still run$"),
+    ],
+)
+async def test_a_task_that_outlives_its_run(ecs, job, start, monkeypatch, faults, hurry, message):
+    monkeypatch.setattr(running, "HURRY", hurry)
+    ecs.stubborn = True
+    ecs.faults["StopTask"] = [*faults]
+    run = start(job)
+    await run.until(lambda: ecs.sent("DescribeTasks"))
+    await run.executor.end(0)
+    with pytest.raises(Failed, match=message):
+        await run.task
+
+
+async def test_a_second_stop_shortens_the_grace(ecs, job, start, monkeypatch):
+    monkeypatch.setattr(running, "HURRY", 100)
+    ecs.stubborn = True
+    run = start(job, kill_grace="1h")
+    await run.until(lambda: ecs.sent("DescribeTasks"))
+    await run.executor.end(3600)
+    await run.until(lambda: ecs.sent("StopTask"))
+    looks = len(ecs.sent("DescribeTasks"))
+    await run.until(lambda: len(ecs.sent("DescribeTasks")) > looks + 2)
+    await run.executor.end(0)
+    with pytest.raises(Failed, match=r"^the run does not wait any longer"):
+        await run.task
+
+
+async def test_max_attempts(ecs, job, run, monkeypatch):
+    monkeypatch.setattr(running, "ATTEMPT", 0.05)
+    with pytest.raises(Failed, match=r"^the task has taken more than 0.1 s, so it was stopped: raise maxAttempts$"):
+        await run("ecs", **job, maxAttempts="2", kill_grace="1m")
+    assert [request["task"] for request in ecs.sent("StopTask")] == ecs.tasks
+
+
+async def test_only_the_tasks_of_this_nodes_killed_runs_are_cleaned_up(ecs, name, job, run, monkeypatch):
+    monkeypatch.setenv(MARK, "here-3")
+    monkeypatch.setattr(running, "is_gone", lambda mark: mark != "here-2")
+    request = {"cluster": name, "taskDefinition": name, "launchType": "FARGATE"}
+    owners = ("dkron-here-1", "dkron-here-2", "dkron-there-1", "somebody")
+    left, *_ = [ecs.moto.call("ecs:RunTask", **request, startedBy=owner)["tasks"][0]["taskArn"] for owner in owners]
+    ecs.end()
+    assert await run("ecs", **job) == f"dkron: stopped the task {left}, which an earlier run has left behind\n"
+    assert [request["task"] for request in ecs.sent("StopTask")] == [left]
+    assert ecs.sent("RunTask")[0]["startedBy"] == "dkron-here-3"
+
+
+async def test_a_node_with_the_rights_that_dkron_needed(ecs, job, run):
+    ecs.faults["ListTasks"] = [DENIED]
+    ecs.end()
+    assert (await run("ecs", **job)).startswith("dkron: can't clean up after earlier runs: ecs:ListTasks: not auth")
+
+
+# ---- With an agent.
+
+
+def test_a_job_of_dkron_is_imported_runs_and_is_killed(ecs, name, job, tmp_path):
+    config = job | {
+        "fargate": "yes",
+        "env": "ENVIRONMENT=variable",
+        "service": "main",
+        "overrides": 'echo,"Hello from dkron"',
+        "propagateTags": "TASK_DEFINITION",
+        "maxAttempts": "5000",
+    }
+    file = tmp_path / "jobs.json"
+    file.write_text(json.dumps([{"name": "a", "schedule": "@manually", "executor": "ecs", "executor_config": config}]))
+    agent = Agent(tmp_path)
+    try:
+        dkron = Dkron(agent.start())
+        for action in ("created", "unchanged"):
+            assert [row["action"] for row in dkron.json("import", "dkron", str(file))] == [action]
+        group = agent.run("a")
+        until(lambda: ecs.tasks, 60, "the task has started")
+        write(ecs, name, "Hello from dkron")
+        ecs.end()
+        execution = agent.ended("a", group)
+        assert (execution["state"], agent.output(execution)) == ("success", b"Hello from dkron\n")
+        (override,) = ecs.sent("RunTask")[0]["overrides"]["containerOverrides"]
+        assert {"name": "ENVIRONMENT", "value": "variable"} in override["environment"]
+        assert {"name": "DKRON_JOB_NAME", "value": "a"} in override["environment"]
+        assert not [variable for variable in override["environment"] if variable["name"].startswith("AWS_")]
+
+        ecs.state = {"lastStatus": "RUNNING"}
+        group = agent.run("a")
+        until(lambda: len(ecs.tasks) == 2, 60, "the second task has started")
+        dkron("execution", "kill", "a", f"{group}-1-{execution['node_name']}")
+        assert agent.ended("a", group)["state"] == "killed"
+        assert [request["task"] for request in ecs.sent("StopTask")] == ecs.tasks[1:]
+    finally:
+        agent.clean_up()
