@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from dkronpy.cli import import_dkron, import_dsari, import_schedulers
+from dkronpy.cli import import_acl, import_dkron, import_dsari, import_schedulers
 from dkronpy.cli.parser import add_group
 
 if TYPE_CHECKING:
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def add_commands(commands: Subcommands) -> None:
-    group = add_group(commands, "import", "import jobs from Dkron, dsari, cron, systemd, Kubernetes or NRPE")
+    group = add_group(commands, "import", "import from Dkron, dsari, cron, systemd, Kubernetes or NRPE")
     for command in (
         *import_dkron.add_commands(group),
         *import_dsari.add_commands(group),
@@ -20,3 +20,4 @@ def add_commands(commands: Subcommands) -> None:
     ):
         command.add_argument("--dry-run", action="store_true", help="only show what would change")
         command.add_argument("--replace", action="store_true", help="replace existing jobs that differ")
+    import_acl.add_command_to(group)

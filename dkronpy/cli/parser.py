@@ -35,6 +35,15 @@ EXITS: Final = """exit codes:
   4  no server answers, or the cluster has no leader or store
   5  job run, job trigger with --wait or --follow: the run did not succeed;
      with --follow, a command that failed gives its own exit code"""
+_ELSEWHERE: Final = {
+    "dkron acl": """roles and tokens take its place (docs/security.md):
+  acl policy apply              dkron import acl FILE, or dkron role create
+  acl policy list|info|delete   dkron role list|show|delete
+  acl token create              dkron token create NAME --role ROLE
+  acl token list|info           dkron token list
+  acl bootstrap                 dkron agent --http-token-file FILE, with a write token in it""",
+}
+"""What to use instead of Dkron Pro's commands."""
 
 
 class Parser(argparse.ArgumentParser):
@@ -106,6 +115,8 @@ class Parser(argparse.ArgumentParser):
             return f"unknown option {name}" + (f": did you mean {close[0]}?" if close else "")
         if self.commands is None:
             return f"unexpected argument {word!r}"
+        if instead := _ELSEWHERE.get(f"{self.prog} {word}"):
+            return f"unknown command {word!r}: {instead}"
         known = self.commands.choices
         below = [parser for parser in known.values() if parser.commands and word in parser.commands.choices]
         meant = [f"{parser.prog} {word}" for parser in below] or [
