@@ -3804,6 +3804,33 @@ components:
         timeout: {type: string, x-type: duration, description: 'How long a run may take. None: as long as it wants.'}
         kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
         kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
+    EcsOptions:
+      type: object
+      description: Runs a task in Amazon ECS, with the node's credentials.
+      properties:
+        taskdefName: {type: string, x-type: text, description: 'A task definition in ECS: FAMILY, FAMILY:REVISION or its ARN.'}
+        taskdefBody: {type: string, x-type: text, description: 'A task definition in JSON or YAML, instead of taskdefName.'}
+        region: {type: string, x-type: text, description: 'The region. Default: the node''s.'}
+        cluster: {type: string, x-type: text, default: default, description: The cluster's name or ARN.}
+        service: {type: string, x-type: text, description: 'The container that gets overrides and the variables. Default: the first.'}
+        overrides: {type: string, x-type: list, description: 'Replaces the container''s command: a list, or words between commas.'}
+        env: {type: string, x-type: map, description: Environment variables.}
+        fargate: {type: string, x-type: boolean, description: 'Runs the task on Fargate. Default: where the cluster puts it.'}
+        subnet: {type: string, x-type: list, description: 'The subnets, for the network mode awsvpc.'}
+        securityGroup: {type: string, x-type: list, description: 'The security groups in these subnets. Default: the VPC''s.'}
+        assignPublicIp: {type: string, x-type: boolean, default: 'true', description: 'With fargate: whether the task gets a public address.'}
+        logGroup: {type: string, x-type: text, description: The log group for those containers of taskdefBody that have no logConfiguration.}
+        propagateTags:
+          type: string
+          x-type: text
+          enum: [NONE, TASK_DEFINITION]
+          default: NONE
+          description: Whether the task gets the tags of its definition.
+        enableExecuteCommand: {type: string, x-type: boolean, description: Allows ECS Exec in the task's containers.}
+        maxAttempts: {type: string, x-type: integer, description: 'Stops the task after this many times 6 s. None: only timeout does.'}
+        timeout: {type: string, x-type: duration, description: 'How long a run may take. None: as long as it wants.'}
+        kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
+        kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
     GcppubsubOptions:
       type: object
       description: Sends a message to a topic of Google Cloud Pub/Sub.

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import re
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from dkronpy.cli.context import CommandError, Exit
@@ -36,7 +35,6 @@ Fields that a file leaves out get their defaults. Jobs that no file names stay
 as they are. If anything is invalid, nothing is written. A job that someone else
 changes in the meantime is not overwritten."""
 _KINDS: Final = ("group", "calendar", "channel", "role", "settings")
-_SUFFIXES: Final = (".yml", ".yaml", ".json")
 _MANY: Final = 1000
 """With at least this many jobs, the server needs seconds, so show what it is doing."""
 _MAX_WARNINGS: Final = 20
@@ -66,7 +64,9 @@ def _add(commands: Subcommands, name: str, about: str) -> None:
 
 
 def apply_files(context: Context, arguments: Namespace) -> Exit:
-    documents = [document for name in arguments.files for file in _files(name) for document in _read(file)]
+    from dkronpy.cli.files import documents_in
+
+    documents = [document for name in arguments.files for file in documents_in(name) for document in _read(file)]
     problems: list[str] = []
     jobs, plans = _sorted(context, documents, problems)
     rows: list[Any] = []
@@ -88,23 +88,6 @@ def apply_files(context: Context, arguments: Namespace) -> Exit:
         left = f"{len(failed)} jobs were not written: apply again"
         raise CommandError(failed[0]["problem"], Exit.UNREACHABLE, (left,))
     return Exit.FAILED if any("problem" in row for row in done) else Exit.OK
-
-
-def _files(name: str) -> list[str]:
-    """Return the files that an argument stands for."""
-    path = Path(name)
-    if name == "-" or not path.is_dir():
-        return [name]
-    paths = sorted(
-        file
-        for file in path.rglob("*")
-        if file.suffix.lower() in _SUFFIXES
-        and file.is_file()
-        and not any(part.startswith(".") for part in file.relative_to(path).parts)
-    )
-    if not paths:
-        raise CommandError(f"{name} has no {', '.join(_SUFFIXES[:-1])} or {_SUFFIXES[-1]} files", Exit.USAGE)
-    return [str(file) for file in paths]
 
 
 def _read(name: str) -> list[Document]:

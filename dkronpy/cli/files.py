@@ -4,9 +4,29 @@ from __future__ import annotations
 
 import sys
 from pathlib import Path
+from typing import Final
 
 from dkronpy.cli.context import CommandError, Exit
 from dkronpy.files.text import STANDARD_INPUT, decoded, read_bytes
+
+_SUFFIXES: Final = (".yml", ".yaml", ".json")
+
+
+def documents_in(name: str) -> list[str]:
+    """Return the file with this name, or the YAML and JSON files in this directory. Raises CommandError."""
+    path = Path(name)
+    if name == "-" or not path.is_dir():
+        return [name]
+    paths = sorted(
+        file
+        for file in path.rglob("*")
+        if file.suffix.lower() in _SUFFIXES
+        and file.is_file()
+        and not any(part.startswith(".") for part in file.relative_to(path).parts)
+    )
+    if not paths:
+        raise CommandError(f"{name} has no {', '.join(_SUFFIXES[:-1])} or {_SUFFIXES[-1]} files", Exit.USAGE)
+    return [str(file) for file in paths]
 
 
 def display_name(name: str) -> str:
