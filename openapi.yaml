@@ -1165,6 +1165,86 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         "507": {$ref: "#/components/responses/Full"}
 
+  /v1/standby:
+    get:
+      tags: [cluster]
+      operationId: standby
+      x-needs: sign-in
+      summary: Whether this cluster schedules or stands by for another one.
+      description: A standby answers 409 to requests that change jobs, calendars, groups, settings or the pause, or that start runs.
+      responses:
+        "200":
+          description: The role of this cluster.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Standby"}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+
+  /v1/standby/promote:
+    post:
+      tags: [cluster]
+      operationId: promote
+      x-needs: admin
+      summary: Make this cluster schedule, and the other one stand by. Waits up to 25 s for the switch.
+      parameters:
+        - name: force
+          in: query
+          description: Take over even if the other cluster answers but can't be stopped.
+          schema: {type: boolean}
+      responses:
+        "200":
+          description: This cluster schedules, or is still `switching`.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Standby"}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/Full"}
+
+  /v1/standby/follow:
+    post:
+      tags: [cluster]
+      operationId: followOther
+      x-needs: admin
+      summary: Make this cluster stand by, and replace its jobs with those of the cluster at `standby-of`.
+      responses:
+        "200":
+          description: This cluster stands by.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Standby"}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/Full"}
+
+  /v1/standby/exchange:
+    post:
+      tags: [cluster]
+      operationId: exchange
+      x-needs: admin
+      summary: Only for the leader of the other cluster of a pair. It copies the jobs with this, and says when it takes over.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {type: object}}}
+      responses:
+        "200":
+          description: The role of this cluster, and its records. Secrets are encrypted.
+          content: {application/json: {schema: {type: object}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/Full"}
+
   /v1/jobs:
     get:
       tags: [jobs]
@@ -3258,7 +3338,7 @@ components:
       headers: {Allow: {required: true, schema: {type: string}}}
       content: *problem
     Conflict:
-      description: The job has dependents, a directory on the servers defines the job or concurrency group, or the execution has already ended.
+      description: The job has dependents, a directory on the servers defines the job or concurrency group, the execution has already ended, or the cluster stands by.
       content: *problem
     PreconditionFailed:
       description: The job has changed since it was read, or already exists.
@@ -5492,6 +5572,7 @@ components:
         since: {type: string, format: date-time}
         reason: {type: string}
         by: {type: string}
+        standby: {type: boolean, description: Present if it is paused because the cluster stands by for another one.}
     Peer:
       type: object
       description: A server that takes part in the election.
@@ -5744,6 +5825,26 @@ components:
           items: {type: string}
     StaleSince: {type: string, format: date-time, description: 'While the store is unavailable, the time when this server''s copy of it
         was last up to date.'}
+    Standby:
+      type: object
+      description: Whether this cluster schedules or stands by for another one.
+      required: [standby, since, by, other, after, copied_at, switching, trouble, missing]
+      properties:
+        standby: {type: boolean}
+        since: {type: string, format: date-time, nullable: true}
+        by: {type: string}
+        other:
+          type: array
+          items: {type: string}
+          description: The setting `standby-of`.
+        after: {type: string, description: The silence after which a standby takes over; empty if it only does so on command.}
+        copied_at: {type: string, format: date-time, nullable: true, description: When a standby made its newest complete copy.}
+        switching: {type: boolean, description: 'Whether a switch has been asked for, and is not complete.'}
+        trouble: {type: string, description: Why the two clusters don't work together; empty if they do.}
+        missing:
+          type: array
+          items: {type: string}
+          description: What would go wrong after a takeover. Empty for callers who don't see all jobs.
     State:
       type: string
       enum: [queued, dispatched, running, success, failed, timed_out, killed, lost, skipped, missed]

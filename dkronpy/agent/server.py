@@ -40,6 +40,7 @@ from dkronpy.leader.term import LeaderTerm
 from dkronpy.leader.upkeep import AuditKeeper, index_outputs, output_limit, prune
 from dkronpy.metrics import Metrics
 from dkronpy.metrics.gauges import ClusterGauges, JobDirectoryGauges
+from dkronpy.model.job import JobState
 from dkronpy.model.member import Member
 from dkronpy.model.processors import is_known
 from dkronpy.model.records import Epoch
@@ -53,6 +54,8 @@ from dkronpy.replication.situation import Situation, introduction
 from dkronpy.rpc.channel import Keys as RpcKeys
 from dkronpy.rpc.dialer import Dialer
 from dkronpy.rpc.tls import Handler
+from dkronpy.standby.copier import Copier
+from dkronpy.standby.liaison import Liaison
 from dkronpy.store.contract import StoreError
 from dkronpy.store.monitored import MonitoredStore
 
@@ -107,14 +110,20 @@ class Server:
         where = at_start.activity_log
         self._activity_log = ActivityLog(where, at_start.node_name) if where else None
         self._own_key: tuple[bytes, ...] = ()
+        sealing = Sealing(self._sealing_keys, lambda: self._own_key)
         self._catalog = catalog = Catalog(
             self._store,
             self.mirror,
             self._history,
             self._cluster_time,
-            Sealing(self._sealing_keys, lambda: self._own_key),
+            sealing,
             None if self._activity_log is None else self._activity_log.add,
         )
+        copier = Copier(self._store, self.mirror, self._cluster_time, sealing, self._copy_counters)
+        try:
+            self._liaison = Liaison(at_start, catalog, copier, self._members, self.leading)
+        except ValueError as error:
+            raise StartError(f"standby-of: {error}") from error
         self._messenger = Messenger(
             settings, self.mirror, self._history, catalog.jobs.edits, catalog.channels.opened, time.time_ns
         )
@@ -156,6 +165,7 @@ class Server:
         self._dialer = dialer
         self.drilled = drill.Drilled(self._settings, self._catalog, dialer, self._rpc_keys, self.leading, faults)
         stack.callback(self._failure_log.close)
+        stack.push_async_callback(self._liaison.close)
         settings = self._settings()
         self._successor.check_addresses()
         if self._activity_log is not None:
@@ -268,9 +278,14 @@ class Server:
             send=self._messenger.attempt,
             holds_lease=lambda: self.candidacy.leadership.holds_lease,
             compare_clock=self._check_clock,
+            find_role=self._liaison.find_role,
         )
         self._term = LeaderTerm(resources, epoch, self._node, self._dialer, self._rpc_keys, self._changed)
         return self._term
+
+    def _copy_counters(self, job: str, state: JobState) -> None:
+        if self._metrics.lead is not None:
+            self._metrics.lead.board.inbox.counters[job] = state
 
     def _node_offsets(self) -> Mapping[str, float]:
         return {} if self._term is None else self._term.clocks.offsets
@@ -380,6 +395,7 @@ class Server:
             self._compare_clocks,
             self._run_catalog,
             self.drilled.run,
+            self._liaison.run,
         ]
         return [*parts, *optional]
 

@@ -51,6 +51,7 @@ from dkronpy.api.secrets import SecretRoutes
 from dkronpy.api.servers import ServerRoutes
 from dkronpy.api.sign_in.people import address_of
 from dkronpy.api.sign_in.routes import SignInRoutes
+from dkronpy.api.standby import StandbyRoutes, check_writable
 from dkronpy.api.streams import Streams
 from dkronpy.catalog.job_names import find_job
 from dkronpy.catalog.mirror import Mirror
@@ -103,6 +104,7 @@ def build(services: Services, job_json: JobJson) -> web.Application:
         ApplyRoutes(context),
         HealthRoutes(context),
         ClusterRoutes(context),
+        StandbyRoutes(context),
         DrillRoutes(context),
         GraphRoutes(context),
         GroupRoutes(context),
@@ -160,6 +162,7 @@ def _middleware(gate: Gate, callers: Callers, services: Services) -> Middleware:
                 request[CALLER] = EVERYBODY if need is Need.NOTHING else callers.find(request)
                 _use_current_name(request, mirror)
                 check_access(request, need, mirror)
+                check_writable(request, services)
                 response = await handler(request)
             except EXPECTED as error:
                 response = problem(error).response()

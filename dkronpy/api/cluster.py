@@ -226,8 +226,8 @@ class ClusterRoutes:
 
     @needs(Need.SIGN_IN)
     async def paused(self, request: web.Request) -> web.Response:
-        stored = self._services.mirror.pause
-        return answer(request, pause_shape(None if stored is None else stored.value))
+        mirror = self._services.mirror
+        return answer(request, pause_shape(mirror.shown_pause, standby=mirror.dormant))
 
     @needs(Need.ADMIN)
     async def pause(self, request: web.Request) -> web.Response:

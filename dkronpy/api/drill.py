@@ -173,7 +173,7 @@ class DrillRoutes:
             raise Problem(409, f"another drill is under way: wait for it, or end it by deleting the job {PROBE}")
         if len(conditions) < 2:
             raise Problem(409, "the cluster has no other server that could take over: add servers first")
-        if mirror.pause is not None and mirror.pause.value.holds:
+        if mirror.shown_pause is not None and mirror.shown_pause.holds:
             raise Problem(409, "all scheduling is paused, so a drill would show nothing: resume it first")
         if faults := [f"{name}: {fault}" for name, condition in conditions.items() for fault in condition.faults]:
             raise Problem(409, f"the cluster is not healthy, so repair it first. {'; '.join(faults)}")

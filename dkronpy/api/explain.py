@@ -162,7 +162,7 @@ class ExplainRoutes:
 
     @property
     def _pause(self) -> Pause | None:
-        return None if self._mirror.pause is None else self._mirror.pause.value
+        return self._mirror.shown_pause
 
     def _asked(self, name: str, found: Moment, show: Clock) -> str:
         """Describe the triggers for that time whose runs have not started: `anna has asked for a run on …`."""

@@ -268,7 +268,7 @@ class OverviewRoutes:
                 for name, alarm in mirror.open_alarms.items()
             ],
             lag=round(next_fires.lag(now) / SECOND, 1),
-            pause=pause_shape(None if mirror.pause is None else mirror.pause.value),
+            pause=pause_shape(mirror.shown_pause, standby=mirror.dormant),
             members=MemberCountsShape(
                 alive=sum(member.alive for member in members),
                 failed=sum(member.status is MemberStatus.FAILED for member in members),

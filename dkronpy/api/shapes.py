@@ -380,9 +380,13 @@ class PauseShape(msgspec.Struct, frozen=True):
     since: Timestamp | UnsetType = UNSET
     reason: str | UnsetType = UNSET
     by: str | UnsetType = UNSET
+    standby: bool | UnsetType = UNSET
+    """Present if it is paused because the cluster stands by for another one."""
 
 
-def pause_shape(pause: Pause | None) -> PauseShape:
+def pause_shape(pause: Pause | None, *, standby: bool = False) -> PauseShape:
     if pause is None or not pause.holds:
         return PauseShape(paused=False)
-    return PauseShape(paused=True, since=rfc3339(pause.since), reason=pause.reason, by=pause.by)
+    return PauseShape(
+        paused=True, since=rfc3339(pause.since), reason=pause.reason, by=pause.by, standby=standby or UNSET
+    )

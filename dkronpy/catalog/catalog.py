@@ -18,6 +18,7 @@ from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.output_feed import OutputFeed
 from dkronpy.catalog.requests import Backfills, Links, Requests
 from dkronpy.catalog.secrets import JobSecrets, Sealing
+from dkronpy.catalog.standby import Pairings
 from dkronpy.history.contract import History
 from dkronpy.store.contract import Store, StoreError
 from dkronpy.tasks import needed
@@ -54,6 +55,7 @@ class Catalog:
         self.backfills = Backfills(store, mirror, now)
         self.links = Links(store, mirror, now, self.requests)
         self.controls = Controls(store, mirror, now)
+        self.pairings = Pairings(store, mirror, now)
         self.calendars = Calendars(store, mirror, now)
         self.groups = ConcurrencyGroups(store, mirror, now)
         self.channels = Channels(store, mirror, now, sealing)

@@ -36,6 +36,7 @@ from dkronpy.model.records import (
     SourceRecord,
     TriggerRecord,
 )
+from dkronpy.model.standby import Pairing
 from dkronpy.model.takeover import Takeover
 from dkronpy.model.untagged import Growth
 
@@ -182,6 +183,7 @@ class Keys:
         self.concurrency_group = Quoted(root, "groups", ConcurrencyGroup)
         self.cursor = Single(root, "cursor", Cursor)
         self.pause = Single(root, "pause", Pause)
+        self.pairing = Single(root, "standby", Pairing)
         self.settings = Single(root, "settings", ClusterSettings)
         self.link = Labelled(root, "links", Link)
         self.link_secret = Single(root, "linkkey", LinkSecret)

@@ -19,6 +19,7 @@ from dkronpy.model.job import Job
 from dkronpy.model.notification import Alarm
 from dkronpy.model.order import Key
 from dkronpy.model.records import ClusterSettings, Cursor, Epoch, Pause, RunRecord
+from dkronpy.model.standby import Pairing
 from dkronpy.store.contract import Compacted, Entry, Event, Store, Unavailable
 
 log = logging.getLogger(__name__)
@@ -164,6 +165,22 @@ class Mirror:
     @property
     def pause(self) -> Versioned[Pause] | None:
         return self.get(self.keys.pause, None)
+
+    @property
+    def pairing(self) -> Versioned[Pairing] | None:
+        return self.get(self.keys.pairing, None)
+
+    @property
+    def dormant(self) -> bool:
+        """Whether this cluster stands by for another one."""
+        return (pairing := self.pairing) is not None and pairing.value.dormant
+
+    @property
+    def shown_pause(self) -> Pause | None:
+        """The newest pause as people are told of it: to them, a standby is paused."""
+        if (pairing := self.pairing) is not None and pairing.value.standby:
+            return Pause(pairing.value.since, reason="this cluster stands by for another one", by=pairing.value.by)
+        return None if self.pause is None else self.pause.value
 
     @property
     def settings(self) -> Versioned[ClusterSettings] | None:

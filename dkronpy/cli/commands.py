@@ -50,6 +50,7 @@ SECTIONS: Final = {
         "drill": "drill",
         "pause": "cluster",
         "unpause": "cluster",
+        "standby": "standby",
         "settings": "settings",
         "raft": "cluster",
         "keyring": "keyring",

@@ -50,6 +50,7 @@ if TYPE_CHECKING:
         RunResult,
         Secret,
         Session,
+        Standby,
         Token,
         Trigger,
         Untagged,
@@ -602,6 +603,18 @@ class AsyncClient:
 
     async def unpause(self) -> Pause:
         return await self._ask("POST", "/v1/unpause")
+
+    async def standby(self) -> Standby:
+        """Return whether this cluster schedules or stands by for another one."""
+        return await self._ask("GET", "/v1/standby")
+
+    async def promote(self, *, force: bool = False) -> Standby:
+        """Make this cluster schedule, and the other one stand by. With `force`, even if that can't be stopped."""
+        return await self._ask("POST", "/v1/standby/promote", query={"force": "true"} if force else None)
+
+    async def follow_other(self) -> Standby:
+        """Make this cluster stand by, and replace its jobs with those of the other one."""
+        return await self._ask("POST", "/v1/standby/follow")
 
     async def _ask(self, method: str, path: str, **options: Any) -> Any:
         """Send a request and return the JSON of the response. `options` are those of the transport's `request`."""

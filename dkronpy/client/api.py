@@ -49,6 +49,7 @@ if TYPE_CHECKING:
         RunResult,
         Secret,
         Session,
+        Standby,
         Token,
         Trigger,
         Untagged,
@@ -614,6 +615,18 @@ class Client:
 
     def unpause(self) -> Pause:
         return self._ask("POST", "/v1/unpause")
+
+    def standby(self) -> Standby:
+        """Return whether this cluster schedules or stands by for another one."""
+        return self._ask("GET", "/v1/standby")
+
+    def promote(self, *, force: bool = False) -> Standby:
+        """Make this cluster schedule, and the other one stand by. With `force`, even if that can't be stopped."""
+        return self._ask("POST", "/v1/standby/promote", query={"force": "true"} if force else None)
+
+    def follow_other(self) -> Standby:
+        """Make this cluster stand by, and replace its jobs with those of the other one."""
+        return self._ask("POST", "/v1/standby/follow")
 
     def _ask(self, method: str, path: str, **options: Any) -> Any:
         """Send a request and return the JSON of the response. `options` are those of the transport's `request`."""

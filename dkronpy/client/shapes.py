@@ -699,6 +699,8 @@ class Pause(TypedDict):
     since: NotRequired[str]
     reason: NotRequired[str]
     by: NotRequired[str]
+    standby: NotRequired[bool]
+    """Present if it is paused because the cluster stands by for another one."""
 
 
 class Peer(TypedDict):
@@ -817,6 +819,26 @@ class Session(_SessionKeywords):
     expires_at: str
     used_at: str
     """When it was last used, within five minutes."""
+
+
+class Standby(TypedDict):
+    """Whether this cluster schedules or stands by for another one."""
+
+    standby: bool
+    since: str | None
+    by: str
+    other: list[str]
+    """The setting `standby-of`."""
+    after: str
+    """The silence after which a standby takes over; empty if it only does so on command."""
+    copied_at: str | None
+    """When a standby made its newest complete copy."""
+    switching: bool
+    """Whether a switch has been asked for, and is not complete."""
+    trouble: str
+    """Why the two clusters don't work together; empty if they do."""
+    missing: list[str]
+    """What would go wrong after a takeover. Empty for callers who don't see all jobs."""
 
 
 class StoreMember(TypedDict):

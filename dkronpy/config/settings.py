@@ -44,6 +44,8 @@ MIN_ETCD_QUOTA = parse_size("1GB")
 """The log of the history may take 256 MB, and old revisions as much again."""
 MIN_LOST_AFTER = parse_duration("10s")
 """A node that has lost contact may start runs for this long (ns), so no run counts as lost earlier."""
+MIN_STANDBY_AFTER = parse_duration("10s")
+"""A cluster may be without a leader for nearly this long (ns) when one fails."""
 
 
 def _default_history(data: dict[str, Any]) -> str:
@@ -270,6 +272,25 @@ class Settings(SignInSettings, NotificationSettings):
             "how long a node may be out of contact before its runs count as lost; at least 10s",
         ),
     ] = parse_duration("2m")
+    standby_of: Annotated[
+        tuple[str, ...],
+        values.web_addresses,
+        About(Group.CLUSTER, "URL", "a server of the other cluster of a pair, of which one stands by; repeatable"),
+    ] = ()
+    standby_token: Annotated[
+        str,
+        About(Group.CLUSTER, "TOKEN", "an admin's token of that cluster; set it in the environment or a file", "none"),
+    ] = Field(default="", repr=False)
+    standby_after: Annotated[
+        int,
+        values.duration(0),
+        About(
+            Group.CLUSTER,
+            "DURATION",
+            "how long that cluster may be silent before this one takes over; at least 10s",
+            "only on command",
+        ),
+    ] = 0
 
     data_dir: Annotated[Path, values.path, About(Group.STORAGE, "DIR", "where the node keeps its files")] = Path(
         "dkron.data"
@@ -546,6 +567,10 @@ class Settings(SignInSettings, NotificationSettings):
             yield "rpc-cert-file, rpc-key-file and rpc-ca-file: set all three or none"
         if self.rpc_tls_optional and self.rpc_cert_file is None:
             yield "rpc-tls-optional: add rpc-cert-file, rpc-key-file and rpc-ca-file, or remove it"
+        if (self.standby_token or self.standby_after) and not self.standby_of:
+            yield "standby-token and standby-after: add standby-of, or remove them"
+        if 0 < self.standby_after < MIN_STANDBY_AFTER:
+            yield f"standby-after {format_duration(self.standby_after)} is too short: it must be at least 10s"
         if self.dog_statsd_tags and self.dog_statsd_addr is None:
             yield "dog-statsd-tags: add dog-statsd-addr, or remove them"
 

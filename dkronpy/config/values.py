@@ -317,6 +317,9 @@ web_address = BeforeValidator(_web_address)
 """Parse the address of a web site, which may have a path; an empty text means none."""
 
 
+web_addresses = BeforeValidator(lambda value: tuple(_web_address(item) for item in value if item))
+
+
 def _issuer(value: Any) -> Any:
     if value and isinstance(value, str) and not _WEB_ADDRESS.fullmatch(value):
         raise ValueError(f'"{value}" must be the provider\'s URL, such as https://login.example.com/realms/main')

@@ -11,6 +11,7 @@ from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.mirror import Change, Mirror
 from dkronpy.election.claims import Deposed
 from dkronpy.leader.commit import Resources
+from dkronpy.leader.standby import unscheduled_edit, without_fires
 from dkronpy.model.execution import parse_execution_id
 from dkronpy.model.job import Edit
 from dkronpy.model.records import Cursor
@@ -31,6 +32,8 @@ async def load_board(resources: Resources, epoch: int) -> Board:
     edits = await unadopted_edits(mirror, resources.catalog.jobs)
     now, gaps, later = resources.now(), mirror.gaps, list[Change]()
     content = snapshot(mirror, edits, now)
+    if mirror.dormant:
+        content = without_fires(content)
     board = Board(content, epoch=epoch, rng=resources.rng, now=now, notify_after=resources.notify_after, in_steps=True)
     unsubscribe = mirror.subscribe(later.extend)
     try:
@@ -42,17 +45,18 @@ async def load_board(resources: Resources, epoch: int) -> Board:
     if mirror.gaps != gaps:
         raise Deposed(GAP)
     for change in later:
-        apply_change(board, change)
+        apply_change(board, change, dormant=mirror.dormant)
     return board
 
 
-def apply_change(board: Board, change: Change) -> bool:
-    """Pass a change in the store to the board. Return whether the leader may have something to do."""
+def apply_change(board: Board, change: Change, *, dormant: bool) -> bool:
+    """Pass a change in the store to the board. Return whether the leader may have something to do. With `dormant`,
+    this cluster stands by."""
     inbox, name, new = board.inbox, change.name, change.new
     match change.kind:
         case "edits":
-            inbox.edits.append((name, new))
-        case "triggers" if new is not None:
+            inbox.edits.append((name, unscheduled_edit(new) if dormant else new))
+        case "triggers" if new is not None and not (dormant and new.planned):
             inbox.triggers.append((name, int(change.key), new))
         case "kills" if new is not None:
             inbox.kills.append(((name, *parse_execution_id(change.key)), new.by))
@@ -76,6 +80,8 @@ def apply_change(board: Board, change: Change) -> bool:
             board.outbox.set_channel(name, None if new is None else new.channel, board.now)
         case "alarms":
             board.outbox.add_alarm(unquote(name), new, board.now)
+        case "standby":
+            return new is not None and new.pending
         case _:
             return False
     return True

@@ -40,6 +40,10 @@ async def no_other_clocks(fresh: bool) -> str | None:
     return None
 
 
+async def no_other_cluster() -> None:
+    """Do nothing: a cluster on its own always schedules."""
+
+
 @dataclass(frozen=True)
 class Resources:
     store: Store
@@ -65,6 +69,8 @@ class Resources:
     compare_clock: Callable[[bool], Awaitable[str | None]] = no_other_clocks
     """Compares this server's clock with those of the others, unless that happened recently; with `True`, in any case.
     Returns why this server may not lead, or None if its clock is right."""
+    find_role: Callable[[], Awaitable[None]] = no_other_cluster
+    """Records whether this cluster schedules or stands by for another one. Raises Deposed."""
 
 
 # ---- Commits steps one after the other, each guarded by the epoch and the cursor, and repeats a commit until its

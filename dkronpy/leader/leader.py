@@ -18,9 +18,11 @@ from dkronpy.leader.figures import FigureKeeper
 from dkronpy.leader.history_writer import HistoryWriter, Stored
 from dkronpy.leader.notifier import Notifier
 from dkronpy.leader.sessions import Session, Sessions
+from dkronpy.leader.standby import must_switch
 from dkronpy.leader.upkeep import Deletion
 from dkronpy.metrics import LeaderView
 from dkronpy.model.records import Epoch
+from dkronpy.model.units import SECOND
 from dkronpy.planning.board import Board
 from dkronpy.planning.counters import Folded
 from dkronpy.planning.outbox import Delivery
@@ -47,10 +49,12 @@ BEHIND = 10.0
 OVERDUE = 1.0
 """It is a fault if fires are due and none has been decided for this long (seconds). /health reports it only if it
 lasts."""
+STALLED = 5 * SECOND
+"""If the leader has stood still for this long (ns), a standby may have taken over."""
 
 
 class Leader:
-    """Leads from a loaded board until `stop`, or until the clock is set."""
+    """Leads from a loaded board until `stop`, or until the clock is set or the cluster's role changes."""
 
     def __init__(self, resources: Resources, epoch: Versioned[Epoch], board: Board, jumps: Jumps) -> None:
         """Take over a board. Nothing may be awaited between loading it and this call, or changes are missed. `jumps`
@@ -126,7 +130,7 @@ class Leader:
         self._wake.set()
 
     async def run(self) -> None:
-        """Lead until `stop`, or until the clock is set. Raises Deposed, in a group."""
+        """Lead until `stop`, or until another board is needed. Raises Deposed, in a group."""
         board, resources = self._board, self._resources
         for name in resources.mirror.clears:
             self._deletion.clear_history(name)
@@ -134,7 +138,8 @@ class Leader:
             self._history.add_result(execution, None)
         for name in board.spent():
             self._deletion.delete_job(name)
-        log.info("leading: %d jobs", len(board.jobs), extra={"epoch": self.epoch})
+        role = ", as a standby" if resources.mirror.dormant else ""
+        log.info("leading: %d jobs%s", len(board.jobs), role, extra={"epoch": self.epoch})
         try:
             async with asyncio.TaskGroup() as group:
                 works = (
@@ -162,13 +167,19 @@ class Leader:
 
     async def _lead(self) -> None:
         board, resources = self._board, self._resources
+        before = resources.now()
         while not self._stopping:
             self._wake.clear()
             now = resources.now()
-            if self._clock_was_set(now):
+            if now - before > STALLED:
+                await resources.find_role()
+                now = resources.now()
+            before = now
+            clock_set = self._clock_was_set(now)
+            if clock_set or must_switch(resources.mirror, board):
                 # The next leader starts from the mirror, in the same epoch.
                 await mirror_reaches(resources, self._committer.revision)
-                self.clock_set = True
+                self.clock_set = clock_set
                 return
             if (wait := self._let_starts_go_first(now)) > 0:
                 await self._sleep(wait)
@@ -233,7 +244,7 @@ class Leader:
         for change in changes:
             if change.kind == "clears" and change.new is not None:
                 self._deletion.clear_history(change.name)
-            elif apply_change(self._board, change):
+            elif apply_change(self._board, change, dormant=self._resources.mirror.dormant):
                 self._wake.set()
 
     # ---- waiting

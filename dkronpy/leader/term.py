@@ -13,6 +13,7 @@ from dkronpy.leader.commit import Resources
 from dkronpy.leader.connections import keep_local_session, keep_session
 from dkronpy.leader.leader import Leader, mirror_reaches
 from dkronpy.leader.sessions import NodeClocks, Sessions
+from dkronpy.leader.standby import switch
 from dkronpy.model.records import Epoch
 from dkronpy.node.node import Node
 from dkronpy.rpc.channel import Keys
@@ -70,10 +71,10 @@ class LeaderTerm:
                     sessions = needed(group, self._keep_sessions(leader.sessions), "the sessions with the nodes")
                     await leader.run()
                     sessions.cancel()
-                if self._stopping or not leader.clock_set:
+                if self._stopping:
                     return
                 self.leader = None
-                self._correction = ClockCorrection(self._resources, self._epoch, clock_set=True)
+                self._correction = ClockCorrection(self._resources, self._epoch, clock_set=leader.clock_set)
         finally:
             metrics.stopped_leading()
 
@@ -104,5 +105,7 @@ async def take_over(resources: Resources, epoch: Versioned[Epoch], correction: C
     future. Raises Deposed."""
     jumps = Jumps(apart(resources.now()))
     await mirror_reaches(resources, epoch.revision)
+    await resources.find_role()
     await correction.run()
+    await switch(resources, epoch)
     return Leader(resources, epoch, await load_board(resources, epoch.value.epoch), jumps)

@@ -9,6 +9,7 @@ import msgspec
 from dkronpy.model.execution import Execution, Reason, State
 from dkronpy.model.job import Job
 from dkronpy.model.order import Key, Kill
+from dkronpy.model.standby import with_counters
 from dkronpy.planning.adoption import adopt_edits, forget_deleted
 from dkronpy.planning.backfills import start_backfills
 from dkronpy.planning.board import Board
@@ -57,6 +58,7 @@ def plan(board: Board, now: int, most: int) -> Step | None:
     start_triggers(board, step, now)
     _kill(board, step, now)
     _reset_counters(board, step)
+    _copy_counters(board, step)
     _start_retries(board, step, now)
     _resend_orders(board, step, now)
     start_queued(board, step, now)
@@ -134,6 +136,16 @@ def _reset_counters(board: Board, step: Step) -> None:
         step.done.add(("clears", name))
         if name in board.states:
             step.set_state(board.states, name, uncounted(board.states[name], until))
+
+
+def _copy_counters(board: Board, step: Step) -> None:
+    """Give jobs the counters that they have in the cluster for which this one stands by."""
+    counters = board.inbox.counters
+    while counters and step.room(1):
+        name, source = counters.popitem()
+        known = name in board.jobs or name in board.backlogs or name in board.upcoming_edits
+        if known and (state := with_counters(board.state(name), source)) != board.state(name):
+            step.set_state(board.states, name, state)
 
 
 def _start_retries(board: Board, step: Step, now: int) -> None:

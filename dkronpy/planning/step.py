@@ -41,6 +41,10 @@ class Inbox:
     backfills: deque[tuple[str, Backfill | None]] = field(default_factory=deque[tuple[str, Backfill | None]])
     """Each job's backfill as it is now; None: it was deleted."""
 
+    # from the other cluster, while this one stands by
+
+    counters: dict[str, JobState] = field(default_factory=dict[str, JobState])
+
     # from nodes
 
     inventories: deque[tuple[str, Inventory]] = field(default_factory=deque[tuple[str, Inventory]])

@@ -17,6 +17,7 @@ from dkronpy.catalog.mirror import Mirror
 from dkronpy.model.member import Member, MemberStatus
 from dkronpy.model.notification import OWNER, Alarm, Notification
 from dkronpy.model.records import Pause
+from dkronpy.model.standby import Pairing
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND
 from dkronpy.model.untagged import ALARM as UNTAGGED
@@ -150,6 +151,7 @@ class AlarmKeeper:
 LASTING: Final = 300.0
 """Seconds after which most faults become alarms. A node can restart in that time."""
 HISTORY_AWAY: Final = 120.0
+OUT_OF_TOUCH: Final = 60.0
 DEFERRED: Final = 900.0
 """Mail servers may defer the first message of a new sender for some minutes."""
 FREE_SHARE, FREE_BYTES = 0.05, 5 << 30
@@ -166,7 +168,7 @@ _UNHEARD: Final = (
     "after the repair."
 )
 
-OF_LEADER: Final = frozenset({"channel", "history", "node", "node-clock", "pause", "server", UNTAGGED})
+OF_LEADER: Final = frozenset({"channel", "history", "node", "node-clock", "pause", "server", "standby", UNTAGGED})
 """The kinds of alarms that only the leader raises."""
 
 
@@ -242,6 +244,25 @@ def cluster_faults(
         faults["pause"] = Fault(
             "All scheduling has been paused for more than a day.",
             f"It was paused{by} at {_time(pause.since)}{reason}. To resume it: dkron unpause",
+        )
+    return faults
+
+
+def standby_faults(pairing: Pairing) -> dict[str, Fault]:
+    """Return the faults of a cluster that has a standby, or is one."""
+    faults: dict[str, Fault] = {}
+    if pairing.unplanned:
+        faults["standby/takeover"] = Fault(
+            "The standby has taken over.",
+            f"It has been running the jobs since {_time(pairing.since)}, without having stopped the other cluster. "
+            "If that one is only cut off, jobs run in both until they are in touch again. It then becomes the standby.",
+        )
+    elif pairing.trouble:
+        title = "This standby is not following the other cluster." if pairing.standby else "The standby is not ready."
+        faults["standby/link"] = Fault(title, _sentences([pairing.trouble]), OUT_OF_TOUCH, live=True)
+    if pairing.missing:
+        faults["standby/missing"] = Fault(
+            "This standby lacks something that jobs need.", _sentences(pairing.missing), LASTING, live=True
         )
     return faults
 

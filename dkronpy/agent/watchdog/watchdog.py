@@ -24,6 +24,7 @@ from dkronpy.agent.watchdog.alarms import (
     no_leader,
     overdue_fires,
     server_faults,
+    standby_faults,
 )
 from dkronpy.agent.watchdog.growth import GrowthWatcher, was_alone
 from dkronpy.agent.watchdog.standstill import Standstill, StandstillReporter
@@ -287,10 +288,10 @@ class Watchdog:
                 needed(group, call_monitor(url, self.schedules), "the heartbeat")
 
     def schedules(self) -> bool:
-        """Whether this server leads, can commit, and decides fires in time."""
+        """Whether this server leads, can commit, and decides fires in time. That of a standby does not."""
         lead, mirror = self._around.metrics.lead, self._around.mirror
         works = self._around.leading() and mirror.fault is None and self._keeper.unwritten is None
-        return works and lead is not None and lead.lag < STARTS_WITHIN
+        return works and not mirror.dormant and lead is not None and lead.lag < STARTS_WITHIN
 
     # ---- checks
 
@@ -301,7 +302,8 @@ class Watchdog:
             if cursor is not None and cursor.value.commit != self._commit:
                 self._commit, self._committed = cursor.value.commit, time.monotonic()
             number = 0 if epoch is None else epoch.value.epoch
-            if number != self._epoch or around.leading() or around.leader() is None or around.mirror.fault is not None:
+            undecided = around.leader() is None or around.mirror.fault is not None or around.mirror.dormant
+            if number != self._epoch or around.leading() or undecided:
                 self._epoch = number
                 self._fires.restart()
             else:
@@ -330,9 +332,11 @@ class Watchdog:
             mirror.drains.keys(),
             around.offsets(),
             0.0 if lead is None else lead.history_away(),
-            None if mirror.pause is None else mirror.pause.value,
+            None if mirror.pause is None or mirror.dormant else mirror.pause.value,
             around.now(),
         )
+        if mirror.pairing is not None:
+            faults |= standby_faults(mirror.pairing.value)
         faults |= failing_channels(notification.value for notification in mirror.notifications.values())
         faults |= self._growth.faults()
         recently = time.monotonic() - CALLED

@@ -26,6 +26,8 @@ OF_SESSIONS = {"endSession", "signOut", "endedAtProvider"}
 """Operations whose acts `test_sign_in.py` checks."""
 OF_DRILLS = {"drill"}
 """Operations whose acts `test_drill.py` checks."""
+OF_STANDBYS = {"promote", "followOther", "exchange"}
+"""Operations whose acts `test_standby.py` checks."""
 WITHOUT_ACT = {
     "previewCalendar": "changes nothing",
     "previewRecipients": "changes nothing",
@@ -106,7 +108,8 @@ def test_every_route_that_writes_is_tried() -> None:
         for method, operation in item.items()
         if method in ("post", "put", "patch", "delete")
     }
-    assert writing | SECRETS_HANDED_OUT == {step[0] for step in STEPS} | WITHOUT_ACT.keys() | OF_SESSIONS | OF_DRILLS
+    elsewhere = OF_SESSIONS | OF_DRILLS | OF_STANDBYS
+    assert writing | SECRETS_HANDED_OUT == {step[0] for step in STEPS} | WITHOUT_ACT.keys() | elsewhere
 
 
 async def test_every_route_that_writes_leaves_an_act(tmp_path: Path) -> None:

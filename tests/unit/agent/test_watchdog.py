@@ -21,7 +21,7 @@ class World:
     def __init__(self, folder: Path) -> None:
         self.leader: str | None = "s1"
         self.faults: dict[str, list[str]] = {"leader": []}
-        self.mirror = SimpleNamespace(fault=None, alarms={})
+        self.mirror = SimpleNamespace(fault=None, dormant=False, alarms={})
         self.head = (NOW + SECOND, "backup")
         self.lead: Any = SimpleNamespace(
             lag=0.0, board=SimpleNamespace(timeline=SimpleNamespace(head=lambda: self.head))
@@ -60,6 +60,11 @@ def test_a_healthy_leader_schedules(world: World) -> None:
     assert world.standstill == ""
     world.faults["leader"] = ["can't write to the history: it is away"]
     assert world.watchdog.schedules(), "jobs still run"
+
+
+def test_a_standby_calls_no_monitor(world: World) -> None:
+    world.mirror.dormant = True
+    assert not world.watchdog.schedules()
 
 
 def test_a_follower_calls_no_monitor(world: World) -> None:

@@ -63,6 +63,17 @@ GROUPS = [
     }
     for name, places, about, waiting in (("database", 3, "The old one", 5), ("gpu", 1, "", 0))
 ]
+STANDBY = {
+    "standby": True,
+    "since": "2026-11-21T11:00:00Z",
+    "by": "standby",
+    "other": ["https://east.example.com"],
+    "after": "2m",
+    "copied_at": "2026-11-21T11:59:59Z",
+    "switching": False,
+    "trouble": "",
+    "missing": [],
+}
 BACKFILL = {
     "job_name": "backup",
     "state": "cancelling",
@@ -321,6 +332,16 @@ COMMANDS: dict[str, tuple[tuple[str, ...], dict[tuple[str, str], Any]]] = {
     "secret list": ((), {("GET", "/v1/secrets"): [SECRET]}),
     "settings set": (("--env", "A=1"), {("GET", "/v1/settings"): SETTINGS, ("PUT", "/v1/settings"): SETTINGS}),
     "settings show": ((), {("GET", "/v1/settings"): SETTINGS}),
+    "standby follow": (("--yes",), {("POST", "/v1/standby/follow"): STANDBY}),
+    "standby promote": (
+        (),
+        {
+            ("GET", "/v1/standby"): STANDBY,
+            ("GET", "/v1/pause"): {"paused": False},
+            ("POST", "/v1/standby/promote"): STANDBY | {"standby": False},
+        },
+    ),
+    "standby status": ((), {("GET", "/v1/standby"): STANDBY}),
     "token list": ((), {("GET", "/v1/tokens"): TOKENS}),
     "token revoke": (("ci",), {("DELETE", "/v1/tokens/ci"): TOKEN}),
     "trigger cancel": (

@@ -875,6 +875,7 @@ def test_reports_change_at_run_time():
 def test_kinds():
     kinds = {name: key.kind for name, key in KEYS.items()}
     assert {name for name, kind in kinds.items() if kind is ValueKind.LIST} == {
+        "standby-of",
         "backend-machine",
         "cors-origin",
         "metrics-quantiles",

@@ -84,7 +84,10 @@ function Notices() {
   return html`
     ${connection.value === 'lost' && html`<div class="notice bad" role="status"><${Icon} name="alert" />
       Can’t reach this server. The page may be out of date. Reconnecting…</div>`}
-    ${state?.pause.paused && html`<div class="notice" role="status"><${Icon} name="pause" />
+    ${state?.pause.standby && html`<div class="notice" role="status"><${Icon} name="pause" />
+      <span class="grow">This cluster has been standing by since ${show(state.pause.since)}. Jobs run in the other cluster, and are changed there.</span>
+    </div>`}
+    ${state?.pause.paused && !state.pause.standby && html`<div class="notice" role="status"><${Icon} name="pause" />
       <span class="grow">Scheduling has been paused since ${show(state.pause.since)} by ${state.pause.by}${state.pause.reason ? `: ${state.pause.reason}` : ''}.</span>
       ${may('admin') && html`<button type="button" class="button" onClick=${unpause}>Resume</button>`}
     </div>`}

@@ -1,0 +1,103 @@
+"""A cluster's part in a pair, and the records that a standby copies."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import msgspec
+
+from dkronpy.catalog.keys import AnyKind, Keys, encode
+from dkronpy.catalog.mirror import Mirror, Versioned
+from dkronpy.catalog.writing import Writer, guard
+from dkronpy.model.activity import Action, ObjectKind
+from dkronpy.model.job import JobState
+from dkronpy.model.standby import BY, Pairing, Promotion, Stance, gives_way, stood_down, with_counters
+from dkronpy.store.contract import Put
+
+# ---- The record of this cluster.
+
+
+class Pairings(Writer):
+    async def begin(self, *, standby: bool) -> None:
+        """Create the record with this role, unless there is one."""
+        if self._mirror.pairing is None:
+            await self._update(self._keys.pairing, None, lambda old: old or self._new(standby, BY))
+
+    async def follow(self, *, by: str) -> None:
+        """Stand by for whichever cluster answers, and let its jobs replace those of this one."""
+        await self._update(
+            self._keys.pairing,
+            None,
+            lambda _: self._new(True, by),
+            lambda _, new: self._switched(new),
+        )
+
+    async def ask(self, promotion: Promotion) -> None:
+        """Request a takeover, if this cluster stands by."""
+        await self._update(
+            self._keys.pairing,
+            None,
+            lambda old: msgspec.structs.replace(old, asked=promotion) if old and old.standby else old,
+        )
+
+    async def meet(self, theirs: Stance) -> None:
+        """Stand by if the other cluster has taken over."""
+        await self.begin(standby=False)
+        while (mine := self._mirror.pairing) is not None and gives_way(mine.value, theirs):
+            jobs = (job.value for job in self._mirror.jobs.values())
+            await self.replace(mine, stood_down(mine.value, theirs, jobs, self._now()))
+
+    async def replace(self, old: Versioned[Pairing], new: Pairing) -> bool:
+        """Write the record, unless it has changed since it was read. Return whether it is `new` now."""
+        if new == old.value:
+            return True
+        key = self._keys.pairing()
+        audit = [self._switched(new)] if new.standby != old.value.standby else []
+        return await self._commit([guard(key, old)], [Put(key, encode(new)), *audit]) is not None
+
+    async def until(self, holds: Callable[[Pairing], bool]) -> None:
+        """Wait until the record, if there is one, meets a condition."""
+        while (mine := self._mirror.pairing) is not None and not holds(mine.value):
+            await self._mirror.reached(self._mirror.revision + 1)
+
+    def _new(self, standby: bool, by: str) -> Pairing:
+        return Pairing(secrets.token_hex(8), standby=standby, since=self._now(), by=by, pending=standby)
+
+    def _switched(self, new: Pairing) -> Put:
+        if new.standby:
+            return self._audit(new.by, Action.PAUSED, ObjectKind.SCHEDULING, detail="stands by for the other cluster")
+        return self._audit(new.by, Action.RESUMED, ObjectKind.SCHEDULING, detail="took over from the other cluster")
+
+
+# ---- What a standby copies.
+
+
+def shared_kinds(keys: Keys) -> dict[str, AnyKind]:
+    """Return the kinds of records that both clusters have alike, by name."""
+    kinds: tuple[AnyKind, ...] = (
+        *(keys.job, keys.state, keys.trigger, keys.calendar, keys.concurrency_group, keys.settings, keys.pause),
+        *(keys.channel, keys.secret, keys.ping, keys.link, keys.link_secret),
+    )
+    return {kind.name: kind for kind in kinds}
+
+
+def shared_records(mirror: Mirror) -> Iterator[tuple[AnyKind, Any, Versioned[Any]]]:
+    """Yield each of these records with its kind and id. A run that was requested for now stays where it is."""
+    for kind in shared_kinds(mirror.keys).values():
+        for id, record in mirror.table(kind).items():
+            if kind is not mirror.keys.trigger or record.value.planned:
+                yield kind, id, record
+
+
+def changed_records(mirror: Mirror, after: int) -> tuple[dict[str, str], int]:
+    """Return the JSON of the shared records that were written after a revision, by their key without the keyspace, and
+    the number of all."""
+    keys, changed, total = mirror.keys, dict[str, str](), 0
+    for kind, id, record in shared_records(mirror):
+        total += 1
+        if record.revision > after:
+            value = with_counters(JobState(), record.value) if kind is keys.state else record.value
+            changed[kind.key(id).removeprefix(keys.root)] = encode(value).decode()
+    return changed, total

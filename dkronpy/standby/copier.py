@@ -1,0 +1,174 @@
+"""Writes the other cluster's records to this store."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from itertools import groupby, islice
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from dkronpy.catalog.channels import Channels
+from dkronpy.catalog.jobs import Jobs
+from dkronpy.catalog.keys import AnyKind, encode
+from dkronpy.catalog.mirror import Mirror, Versioned
+from dkronpy.catalog.secrets import JobSecrets, Sealing
+from dkronpy.catalog.standby import shared_kinds, shared_records
+from dkronpy.catalog.writing import Writer, first_names, guard
+from dkronpy.model.job import Edit, Job, JobState
+from dkronpy.model.standby import BY, Bulletin, Pairing
+from dkronpy.standby.rules import Copied
+from dkronpy.store.contract import Delete, Guard, Operation, Put, Store, TooLarge
+
+AT_ONCE: Final = 32
+"""Records that are written at the same time."""
+
+_UNREADABLE: Final = "this release can't read {}: upgrade this cluster"
+_TOO_LARGE: Final = "this cluster's store can't hold {}: make it smaller"
+_LOCKED: Final = (
+    "no key of this cluster opens {}: enter the same here, or add the other cluster's key with dkron keyring install"
+)
+_UNSEEN: Final = (
+    "the other cluster lacks changes that were made here before it took over, to {}: apply them there, or discard "
+    "them with dkron standby follow"
+)
+_AGAIN: Final = "again"
+"""In place of a message: the write has collided with another one."""
+
+
+class Copier(Writer):
+    """Follows the records of the other cluster from one bulletin to the next. `count` passes a job's counters to the
+    leader, which alone writes states."""
+
+    def __init__(
+        self,
+        store: Store,
+        mirror: Mirror,
+        now: Callable[[], int],
+        sealing: Sealing,
+        count: Callable[[str, JobState], None],
+    ) -> None:
+        super().__init__(store, mirror, now)
+        self._jobs = Jobs(store, mirror, now)
+        self._sealing = sealing
+        self._count = count
+        self._kinds = shared_kinds(mirror.keys)
+        self._owners = {mirror.keys.channel.name: Channels.owner, mirror.keys.secret.name: JobSecrets.owner}
+        self.revision = 0
+        """The revision of the other store after which changes are needed; 0 if all records are."""
+        self._known: set[str] = set()
+        """The keys of the other cluster."""
+        self._due: dict[str, str | None] = {}
+        """The records that may differ here, by key; None if the other cluster has no such record."""
+
+    async def copy(self, bulletin: Bulletin, mine: Versioned[Pairing]) -> Copied | None:
+        """Write what differs, as long as this cluster's record is `mine`. Return None if it takes another bulletin to
+        complete the copy. Raises StoreError."""
+        if not self._take(bulletin):
+            return None
+        fence = guard(self._keys.pairing(), mine)
+        left: dict[str, list[str]] = {}
+        for part in _parts(self._due):
+            problems = await asyncio.gather(*(self._write(key, fence, mine.value.unseen) for key in part))
+            if _AGAIN in problems:
+                return None
+            for key, problem in zip(part, problems, strict=True):
+                if problem:
+                    left.setdefault(problem, []).append(key)
+        unseen = tuple(key.partition("/")[2] for key in left.get(_UNSEEN, ()))
+        await self._delete_jobs(keep=unseen)
+        self._due = {key: self._due[key] for keys in left.values() for key in keys}
+        return Copied(tuple(problem.format(first_names(keys)) for problem, keys in left.items()), unseen)
+
+    def _take(self, bulletin: Bulletin) -> bool:
+        """Note what has changed. Return false if records were deleted, which only a whole bulletin names."""
+        if bulletin.whole:
+            self._known.clear()
+            root = self._keys.root
+            self._due = {kind.key(id).removeprefix(root): None for kind, id, _ in shared_records(self._mirror)}
+        self._known.update(bulletin.records)
+        self._due.update(bulletin.records)
+        complete = len(self._known) == bulletin.total
+        self.revision = bulletin.revision if complete else 0
+        return complete
+
+    async def _write(self, key: str, fence: Guard, unseen: Collection[str]) -> str:
+        """Bring one record up to date. Return why it can't be, as a message with a place for keys; "" if it is."""
+        keys, text = self._keys, self._due[key]
+        kind_name, name, rest = keys.split(keys.root + key)
+        kind = self._kinds.get(kind_name)
+        if kind is None:
+            return _UNREADABLE
+        try:
+            new: Any = None if text is None else kind.decode(text)
+        except msgspec.DecodeError:
+            return _UNREADABLE
+        id = kind.id(name, rest)
+        stored = self._mirror.get(kind, id)
+        old = None if stored is None else stored.value
+        if kind is keys.state:
+            if new is not None:
+                self._count(name, new)
+            return ""
+        if kind is keys.job:
+            if name in unseen and old is not None and (new is None or (new.since < old.since and _differ(old, new))):
+                return _UNSEEN
+            operations = () if new is None else await self._job_operations(old, new)
+        elif kind_name not in self._owners:
+            operations = _replacing(kind, id, old, new)
+        elif new is None:  # a channel or secret that people have made here stays
+            operations = _replacing(kind, id, old, None) if old is not None and old.by == BY else ()
+        elif old is not None and old.since >= new.since:
+            operations = ()
+        elif new.sealed and not self._sealing.is_readable(self._owners[kind_name].format(name), new.sealed):
+            return _LOCKED
+        else:
+            operations = _replacing(kind, id, old, replace(new, by=BY))
+        return await self._apply([fence, guard(kind.key(id), stored)], operations) if operations else ""
+
+    async def _apply(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> str:
+        try:
+            return _AGAIN if await self._commit(guards, operations) is None else ""
+        except TooLarge:
+            return _TOO_LARGE
+
+    async def _job_operations(self, old: Job | None, new: Job) -> Sequence[Operation]:
+        """A copy keeps the times of the original, so that it has the same fires after a takeover."""
+        if old is not None and new.since <= old.since and not _differ(old, new):
+            return []
+        before = 0 if old is None else old.since
+        if old is None and new.name in self._mirror.states:  # a deleted job had this name
+            before = max((edit.since for edit in await self._jobs.edits(new.name)), default=0)
+        job = replace(new, since=max(new.since, before + 1))
+        return [
+            Put(self._keys.job(job.name), encode(job)),
+            Put(self._keys.edit(job.name, job.since), encode(Edit(job.since, BY, job))),
+        ]
+
+    async def _delete_jobs(self, *, keep: Collection[str]) -> None:
+        """Delete the jobs that the other cluster lacks, dependent ones first. The parent of one to keep stays, too."""
+        jobs, prefix = self._mirror.jobs, f"{self._keys.job.name}/"
+        gone = {key.removeprefix(prefix) for key, text in self._due.items() if text is None and key.startswith(prefix)}
+        gone.difference_update(keep)
+        while leaves := [name for name in gone if name in jobs and name not in self._mirror.dependents]:
+            for name in leaves:
+                await self._jobs.delete(name, by=BY, take=True)
+
+
+def _parts(keys: Iterable[str]) -> Iterator[list[str]]:
+    """Yield the keys in parts that can be written at the same time. All jobs come before their states."""
+    for _, of_kind in groupby(sorted(keys), lambda key: key.partition("/")[0]):
+        while part := list(islice(of_kind, AT_ONCE)):
+            yield part
+
+
+def _differ(old: Job, new: Job) -> bool:
+    return replace(new, since=old.since) != old
+
+
+def _replacing(kind: AnyKind, id: Any, old: object, new: object) -> Sequence[Operation]:
+    if new == old:
+        return []
+    return [Delete(kind.key(id)) if new is None else Put(kind.key(id), encode(new))]

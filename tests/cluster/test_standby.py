@@ -1,0 +1,190 @@
+"""Two clusters of one server each, of which one stands by for the other."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+import pytest
+
+from tests.support.processes import HOST, Agent, Witness, fire_second, until
+
+KEY = "--encrypt=MDEyMzQ1Njc4OTAxMjM0NQ=="
+FIRE = "$DKRON_JOB_NAME $DKRON_FIRE_TIME"
+Pair = tuple[Agent, Agent]
+
+
+@pytest.fixture
+def pair(make_agent: Callable[..., Agent], witness: Witness) -> Pair:
+    """The first cluster with a job that runs each second, and its standby, which has not started yet."""
+    east, west = (make_agent(name, options=[KEY]) for name in ("east", "west"))
+    east.start().job("tick", witness.note(FIRE), schedule="@every 1s", catchup={"window": "10m"})
+    until(witness.lines, 60, "the job runs")
+    east.terminate()
+    for one, other in ((east, west), (west, east)):
+        one.options.append(f"--standby-of=http://{HOST}:{other.port}")
+    east.start()
+    return east, west
+
+
+def standby(agent: Agent) -> Any:
+    return agent.get("/v1/standby")
+
+
+def names(agent: Agent) -> set[str]:
+    return {job["name"] for job in agent.get("/v1/jobs")}
+
+
+def alarms(agent: Agent) -> set[str]:
+    return {alarm["name"] for alarm in agent.get("/v1/overview")["alarms"]}
+
+
+def runs_on(agent: Agent) -> None:
+    """Wait until three more fires have run in a cluster."""
+    now = datetime.now(UTC).timestamp()
+
+    def enough() -> bool:
+        return sum(fire_second(e) > now and e["state"] == "success" for e in agent.executions("tick")) >= 3
+
+    until(enough, 60, "the job runs")
+
+
+def fires(agents: Iterable[Agent], job: str, state: str) -> set[int]:
+    """Return the seconds of a job's fires that these clusters have recorded in a state."""
+    recorded = (e for agent in agents for e in agent.get(f"/v1/executions?job={job}&limit=500"))
+    return {fire_second(e) for e in recorded if e["state"] == state}
+
+
+def stop_jobs(active: Agent, other: Agent, *jobs: str) -> None:
+    for job in jobs:
+        active.change(job, disabled=True)
+    until(lambda: active.get("/v1/busy") == other.get("/v1/busy") == [], 60, "nothing runs")
+
+
+def tally(witness: Witness, job: str) -> tuple[set[int], set[int]]:
+    """Return the seconds between a job's first and last run in which it did not run, and those in which it ran more
+    than once."""
+    runs = Counter(
+        int(datetime.fromisoformat(fire).timestamp())
+        for name, fire, *_ in map(str.split, witness.lines())
+        if name == job
+    )
+    missed = set(range(min(runs), max(runs))) - runs.keys()
+    doubled = {second for second, count in runs.items() if count > 1}
+    return missed, doubled
+
+
+def test_a_planned_switch_and_the_way_back_miss_and_double_nothing(pair: Pair, witness: Witness) -> None:
+    east, west = pair
+    east.job("parent", witness.note(FIRE), schedule="@every 1s", disabled=True)
+    east.job("child", witness.note("child -"), schedule="", parent_job="parent")
+    east.change("parent", disabled=False)
+    east.job("old", "true")
+    assert east.call("PUT", "/v1/secrets/word", {"value": "swordfish"}).status == 201
+    east.job("later", witness.note("later $WORD"), config={"env": "WORD={{secret:word}}"})
+    west.start()
+    until(lambda: standby(west)["copied_at"], 60, "the jobs are copied")
+    assert east.call("DELETE", "/v1/jobs/old").status == 200
+    until(lambda: names(west) == {"tick", "parent", "child", "later"}, 60, "the deletion is copied")
+    until(lambda: west.get("/v1/jobs/tick")["success_count"], 60, "the counters are copied")
+    west.terminate()
+    west.start()
+    runs_on(east)
+    assert west.get("/v1/executions") == []
+    assert west.get("/v1/pause")["standby"]
+    assert (standby(west)["trouble"], standby(west)["missing"], alarms(west)) == ("", [], set())
+    assert "stands by" in west.post("/v1/jobs/tick", status=409)["detail"]
+
+    east.run("later", at=(datetime.now(UTC) + timedelta(seconds=3)).isoformat())
+    assert not west.post("/v1/standby/promote")["standby"]
+    assert standby(east)["standby"]
+    runs_on(west)
+    until(lambda: "later swordfish" in witness.lines(), 60, "the run for a later time takes place")
+    west.job("new", "true")
+
+    assert not east.post("/v1/standby/promote")["standby"]
+    assert standby(west)["standby"]
+    assert "new" in names(east)
+    runs_on(east)
+    stop_jobs(east, west, "tick", "parent")
+
+    def each_parent_has_its_child() -> bool:
+        ran = Counter(line.split()[0] for line in witness.lines())
+        return ran["child"] == ran["parent"]
+
+    until(each_parent_has_its_child, 60, "every chain has ended")
+    assert tally(witness, "tick") == tally(witness, "parent") == (set(), set())
+    assert witness.lines().count("later swordfish") == 1
+    assert fires(pair, "tick", "skipped") == fires(pair, "tick", "missed") == set()
+
+
+def test_the_standby_takes_over_when_the_first_is_killed(pair: Pair, witness: Witness) -> None:
+    east, west = pair
+    east.job("strict", witness.note(FIRE), schedule="@every 1s", catchup={"window": "3s"})
+    west.options.append("--standby-after=10s")
+    west.start()
+    until(lambda: standby(west)["copied_at"], 60, "the jobs are copied")
+    runs_on(east)
+    decided, then = max(fires([east], "tick", "success")), datetime.now(UTC)
+    until(lambda: datetime.fromisoformat(standby(west)["copied_at"]) > then, 60, "the standby knows of that fire")
+    east.kill()
+    killed = datetime.now(UTC).timestamp()
+    until(lambda: not standby(west)["standby"], 120, "the standby takes over")
+    runs_on(west)
+    until(lambda: "standby/takeover" in alarms(west), 60, "an alarm is raised")
+
+    east.start()
+    assert standby(east)["standby"], "it asks before it decides anything"
+    until(lambda: standby(east)["copied_at"] and not standby(west)["trouble"], 60, "the first follows")
+    assert not east.post("/v1/standby/promote")["standby"]
+    runs_on(east)
+    stop_jobs(east, west, "tick", "strict")
+
+    missed, doubled = tally(witness, "tick")
+    assert missed == set()
+    assert all(decided < second <= killed for second in doubled), "only fires after the last copy may run twice"
+    missed, _ = tally(witness, "strict")
+    assert missed
+    assert missed <= fires(pair, "strict", "missed")
+
+
+def test_a_frozen_first_cluster_does_not_catch_up_what_the_standby_has_run(pair: Pair) -> None:
+    east, west = pair
+    west.start()
+    until(lambda: standby(west)["copied_at"], 60, "the jobs are copied")
+    with east.stopped():
+        frozen = datetime.now(UTC).timestamp()
+        west.post("/v1/standby/promote")
+        runs_on(west)
+    until(lambda: standby(east)["standby"] and not standby(east)["switching"], 60, "the first stands by")
+    assert max(map(fire_second, east.executions("tick"))) <= frozen
+
+
+def test_a_first_cluster_without_settings_is_stopped_when_it_answers_again(pair: Pair) -> None:
+    east, west = pair
+    west.start()
+    until(lambda: standby(west)["copied_at"], 60, "the jobs are copied")
+    east.kill()
+    assert "cannot reach" in west.post("/v1/standby/promote")["trouble"]
+    east.options = [KEY]
+    east.start()
+    until(lambda: standby(east)["standby"], 60, "the first stands by")
+    assert "standby-of is not set" in east.post("/v1/standby/promote", status=409)["detail"]
+    assert not standby(west)["standby"]
+
+
+def test_a_standby_keeps_its_jobs_if_the_first_comes_back_empty(pair: Pair, make_agent: Callable[..., Agent]) -> None:
+    east, west = pair
+    west.start()
+    until(lambda: standby(west)["copied_at"], 60, "the jobs are copied")
+    east.terminate()
+    empty = make_agent("empty")
+    empty.port = east.port
+    empty.start()
+    until(lambda: "not the one" in standby(west)["trouble"], 60, "the standby notices")
+    assert "--force" in west.post("/v1/standby/promote", status=409)["detail"]
+    assert names(west) == {"tick"}
+    assert not west.post("/v1/standby/promote?force=true")["standby"]
+    runs_on(west)

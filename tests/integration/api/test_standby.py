@@ -1,0 +1,190 @@
+"""One cluster's API, and the copy that another one makes of it."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import AsyncGenerator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+from aiohttp.test_utils import TestClient, TestServer
+
+from dkronpy.catalog.secrets import Sealing
+from dkronpy.config import Scope, Token
+from dkronpy.model.job import Job, JobState
+from dkronpy.model.standby import Bulletin, Inquiry, Stance
+from dkronpy.standby.copier import Copier
+from dkronpy.standby.partner import Partner
+from dkronpy.standby.rules import Copied, Setback
+from tests.integration.api.conftest import job
+from tests.support.api_node import ApiNode, api_node
+from tests.support.processes import free_port
+
+STANCE = Stance("west", "", schedules=False, turn=0, copied=0)
+KEY, OTHER_KEY = b"k" * 16, b"o" * 16
+
+
+@dataclass
+class Regions:
+    east: ApiNode
+    api: TestClient[Any, Any]
+    west: ApiNode
+    partner: Partner
+    copier: Copier
+    counters: dict[str, JobState]
+
+    async def send(self, method: str, path: str, body: object = None) -> None:
+        async with self.api.request(method, path, json=body) as response:
+            assert response.ok, await response.text()
+
+    async def bulletin(self) -> Bulletin:
+        bulletin = await self.partner.exchange(Inquiry(STANCE, self.copier.revision))
+        assert isinstance(bulletin, Bulletin), bulletin
+        return bulletin
+
+    async def copy(self, *unseen: str) -> Copied:
+        mine = self.west.mirror.pairing
+        assert mine is not None
+        mine = msgspec.structs.replace(mine, value=msgspec.structs.replace(mine.value, unseen=unseen))
+        copied = await self.copier.copy(await self.bulletin(), mine)
+        if copied is None:  # something was deleted
+            copied = await self.copier.copy(await self.bulletin(), mine)
+        assert copied is not None
+        return copied
+
+
+@pytest.fixture
+async def regions(tmp_path: Path) -> AsyncGenerator[Regions]:
+    async with (
+        api_node(tmp_path, standby_of=["http://west.example"]) as east,
+        api_node(tmp_path) as west,
+        TestClient(TestServer(east.app)) as api,
+    ):
+        east.store_keys, west.store_keys = [KEY], [KEY]
+        await east.catalog.pairings.begin(standby=False)
+        await west.catalog.pairings.begin(standby=True)
+        counters: dict[str, JobState] = {}
+        sealing = Sealing(lambda: west.store_keys)
+        copier = Copier(west.store, west.mirror, west.catalog.now, sealing, counters.__setitem__)
+        partner = Partner([f"http://127.0.0.1:{free_port()}", str(api.make_url(""))], "")
+        yield Regions(east, api, west, partner, copier, counters)
+        await partner.close()
+
+
+def records(node: ApiNode, kind: str) -> dict[Any, Any]:
+    return {id: record.value for id, record in node.mirror.table(node.keys.kinds[kind]).items()}
+
+
+async def test_the_copy_has_what_jobs_need_and_follows_deletions(regions: Regions) -> None:
+    east, west = regions.east, regions.west
+    for method, path, body in (
+        ("PUT", "/v1/calendars/off", {"days": ["12-24"]}),
+        ("PUT", "/v1/groups/a%20b", {"max": 2}),
+        ("PUT", "/v1/settings", {"env": {"A": "b"}}),
+        ("POST", "/v1/jobs", job("z", calendars=["off"])),
+        ("POST", "/v1/jobs", job("a", parent_job="z")),
+        ("POST", "/v1/jobs", {"name": "far", "executor": "external", "schedule": "@daily"}),
+        ("GET", "/v1/jobs/far/ping", None),
+        ("POST", "/v1/jobs/z/links", {}),
+        ("POST", "/v1/jobs/z/run", {"at": "2040-01-01T00:00:00Z"}),
+        ("POST", "/v1/pause", {}),
+    ):
+        await regions.send(method, path, body)
+    await east.state("z", success_count=3, adopted=1)
+    assert await regions.copy() == Copied()
+    for kind in ("jobs", "calendars", "groups", "settings", "pings", "links", "linkkey", "triggers", "pause"):
+        assert records(west, kind) == records(east, kind) != {}, kind
+    assert regions.counters == {"z": JobState(success_count=3)}
+
+    await regions.send("POST", "/v1/jobs/z/run")
+    assert (await regions.bulletin()).records == {}, "neither what is unchanged, nor a run for now"
+    for path in ("/v1/jobs/a", "/v1/jobs/z", "/v1/groups/a%20b"):
+        await regions.send("DELETE", path)
+    await regions.copy()
+    assert ([*west.mirror.jobs], records(west, "groups")) == (["far"], {})
+
+    await regions.send("POST", "/v1/jobs", job("z"))
+    await regions.copy()
+    assert [edit.job is None for edit in await west.catalog.jobs.edits("z")] == [False, True, False]
+
+
+async def test_secrets_are_copied_only_if_a_key_opens_them(regions: Regions) -> None:
+    west = regions.west
+    west.store_keys = [OTHER_KEY]
+    for name in ("db", "mail"):
+        await regions.send("PUT", f"/v1/secrets/{name}", {"value": "swordfish"})
+    await regions.send("PUT", "/v1/channels/ops", {"webhook": "https://hooks.example/hidden"})
+    sent = str((await regions.bulletin()).records)
+    assert "swordfish" not in sent
+    assert "hidden" not in sent
+    (missing,) = (await regions.copy()).missing
+    assert "channels/ops, secrets/db, secrets/mail:" in missing
+
+    await west.catalog.secrets.put("db", "own", None, by="ann")
+    west.store_keys = [OTHER_KEY, KEY]
+    assert await regions.copy() == Copied()
+    assert [west.catalog.secrets.opened(name) for name in ("db", "mail")] == ["own", "swordfish"]
+    assert "hidden" in str(west.catalog.channels.opened("ops"))
+
+    for name in ("db", "mail"):
+        await regions.send("DELETE", f"/v1/secrets/{name}")
+    await regions.copy()
+    assert [*west.mirror.secrets] == ["db"]
+
+
+async def test_changes_that_the_other_cluster_has_never_seen_are_kept(regions: Regions) -> None:
+    west = regions.west
+    await regions.send("POST", "/v1/jobs", job("changed"))
+    for name in ("changed", "new", "stale"):
+        await west.catalog.jobs.put(Job(name, owner="ann"), by="ann")
+    copied = await regions.copy("changed", "new")
+    assert {name: one.owner for name, one in records(west, "jobs").items()} == {"changed": "ann", "new": "ann"}
+    assert "jobs/changed, jobs/new:" in copied.missing[0]
+
+    await regions.send("PATCH", "/v1/jobs/changed", {"owner": "bob"})
+    assert (await regions.copy(*copied.unseen)).unseen == ("new",)
+    assert west.mirror.jobs["changed"].value.owner == "bob"
+
+
+async def test_nothing_is_copied_once_the_role_has_changed(regions: Regions) -> None:
+    await regions.send("POST", "/v1/jobs", job("a"))
+    before = regions.west.mirror.pairing
+    assert before is not None
+    await regions.west.catalog.pairings.replace(before, msgspec.structs.replace(before.value, standby=False))
+    assert await regions.copier.copy(await regions.bulletin(), before) is None
+    assert not regions.west.mirror.jobs
+    assert ("resumed", "scheduling") in [(act.action, act.kind) for act in records(regions.west, "activity").values()]
+
+
+async def test_a_cluster_that_gives_way_takes_no_more_changes(regions: Regions) -> None:
+    await regions.send("POST", "/v1/jobs", job("a"))
+    east = (await regions.bulletin()).stance.id
+    answer = await regions.partner.exchange(Inquiry(Stance("west", east, schedules=True, turn=1, copied=0)))
+    assert isinstance(answer, Bulletin)
+    assert (answer.stance.schedules, answer.stopped) == (False, False)
+    assert ("paused", "scheduling") in [(act.action, act.kind) for act in records(regions.east, "activity").values()]
+    for method, path in (("POST", "jobs"), ("DELETE", "jobs/a"), ("POST", "jobs/a/run"), ("POST", "unpause")):
+        async with regions.api.request(method, f"/v1/{path}", json=job("b")) as response:
+            assert (response.status, "http://west.example" in await response.text()) == (409, True)
+    await regions.send("PUT", "/v1/secrets/db", {"value": "x"})
+
+
+@pytest.mark.parametrize("token", ["", "wrong", "reader"])
+async def test_a_refusal_by_one_server_is_no_silence(tmp_path: Path, token: str) -> None:
+    tokens = (Token(Scope.READ, "ann", hashlib.sha256(b"reader").digest()),)
+    async with api_node(tmp_path, tokens=tokens) as node, TestServer(node.app) as server:
+        partner = Partner([f"http://127.0.0.1:{free_port()}", str(server.make_url(""))], token)
+        setback = await partner.exchange(Inquiry(STANCE))
+        await partner.close()
+    assert isinstance(setback, Setback)
+    assert (setback.silent, "role admin" in setback.text) == (False, True)
+
+
+async def test_a_cluster_without_a_leader_is_silent(regions: Regions, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(regions.east.cluster, "leader", lambda: None)
+    setback = await regions.partner.exchange(Inquiry(STANCE))
+    assert isinstance(setback, Setback)
+    assert setback.silent
