@@ -128,8 +128,9 @@ _REASONS = {
     ],
     "see Security in docs/configuration.md": [
         *("username", "password", "cert-file", "key-file", "trusted-ca-file", "client-cert-auth"),
-        *("client-crl-file", "auto-tls", "disable-http-tls", "acl", "federation-mode"),
+        *("client-crl-file", "auto-tls", "disable-http-tls", "acl"),
     ],
+    "a second cluster stands by with standby-of: see docs/standby.md": ["federation-mode"],
     "the leader repeats an order until the node answers": [
         *("agent-run-max-retries", "agent-run-retry-initial-interval", "agent-run-retry-max-interval"),
     ],
