@@ -198,9 +198,8 @@ class Server:
 
     def waits_for(self) -> str:
         """Return why this server is not ready."""
-        return (
-            (self.replication and self.replication.fault()) or self._successor.hindrance() or "this server is starting"
-        )
+        store = None if self.replication is None else self.replication.fault()
+        return store or self._successor.hindrance() or "this server is starting"
 
     def lanes(self) -> dict[str, Handler]:
         """Return what a server adds to the RPC port, by path."""
@@ -252,11 +251,8 @@ class Server:
 
     def _yield_to_takeover(self, changes: Sequence[Change]) -> None:
         """Give up the lead of an empty cluster when another server brings Dkron's jobs."""
-        if (
-            self.candidacy.leadership.epoch
-            and any(c.kind == "takeover" for c in changes)
-            and self._successor.hindrance()
-        ):
+        offered = any(change.kind == self._keys.takeover.name for change in changes)
+        if offered and self.candidacy.leadership.epoch and self._successor.hindrance():
             self.candidacy.restart()
 
     def _begin(self, epoch: Versioned[Epoch]) -> LeaderTerm:
@@ -284,8 +280,8 @@ class Server:
         return self._term
 
     def _copy_counters(self, job: str, state: JobState) -> None:
-        if self._metrics.lead is not None:
-            self._metrics.lead.board.inbox.counters[job] = state
+        if self._term is not None and self._term.leader is not None:
+            self._term.leader.copy_counters(job, state)
 
     def _node_offsets(self) -> Mapping[str, float]:
         return {} if self._term is None else self._term.clocks.offsets
@@ -371,15 +367,8 @@ class Server:
             if not is_known(name)
         ]
         risks = [] if self.replication is None else self.replication.warnings()
-        return (
-            store
-            + risks
-            + archive
-            + channels
-            + processors
-            + self._catalog.secrets.faults()
-            + self._successor.warnings()
-        )
+        secrets, dkron = self._catalog.secrets.faults(), self._successor.warnings()
+        return store + risks + archive + channels + processors + secrets + dkron
 
     # ---- background work
 

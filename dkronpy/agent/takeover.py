@@ -229,7 +229,10 @@ def _unfired_since(data: DkronData, jobs: Sequence[Mapped]) -> dict[str, int]:
     before it starts a run, but not when it skips one."""
     since = {}
     for source, job in zip(data.dump.jobs, jobs, strict=True):
-        ahead = parse_rfc3339(source["next"]) if source.get("next") else 0
+        try:
+            ahead = parse_rfc3339(source["next"]) if source.get("next") else 0
+        except ValueError:  # after 2262, so it owes none
+            continue
         since[job.name] = max(ahead - 1, data.written - LAST_BREATH, *(run["group"] or 0 for run in job.executions))
     return since
 

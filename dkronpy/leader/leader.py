@@ -21,6 +21,7 @@ from dkronpy.leader.sessions import Session, Sessions
 from dkronpy.leader.standby import must_switch
 from dkronpy.leader.upkeep import Deletion
 from dkronpy.metrics import LeaderView
+from dkronpy.model.job import JobState
 from dkronpy.model.records import Epoch
 from dkronpy.model.units import SECOND
 from dkronpy.planning.board import Board
@@ -128,6 +129,10 @@ class Leader:
         """Make `run` return as soon as the current step is committed and acted on."""
         self._stopping = True
         self._wake.set()
+
+    def copy_counters(self, job: str, state: JobState) -> None:
+        """Give a job the counters that it has in the cluster for which this one stands by."""
+        self._board.inbox.counters[job] = state
 
     async def run(self) -> None:
         """Lead until `stop`, or until another board is needed. Raises Deposed, in a group."""

@@ -75,7 +75,11 @@ def test_catches_up_on_the_fires_that_dkron_has_not_started(server: Agent, witne
 
 
 def test_a_job_that_cannot_come_over_stays_a_warning(server: Agent) -> None:
-    jobs = [job("good"), job("odd", executor="homemade"), job("after-odd", parent_job="odd")]
+    jobs = [
+        job("good", schedule="@at 2999-01-01T00:00:00Z"),
+        job("odd", executor="homemade"),
+        job("after-odd", parent_job="odd"),
+    ]
     dkron.write_data_dir(server.data, jobs)
     assert names(server.start()) == ["good"]
     assert "Dkron's job odd was not taken over, and does not run: executor" in server.logged()
