@@ -144,7 +144,7 @@ class Leader:
         for name in board.spent():
             self._deletion.delete_job(name)
         role = ", as a standby" if resources.mirror.dormant else ""
-        log.info("leading: %d jobs%s", len(board.jobs), role, extra={"epoch": self.epoch})
+        log.info("leading: %d jobs%s", len(resources.mirror.jobs), role, extra={"epoch": self.epoch})
         try:
             async with asyncio.TaskGroup() as group:
                 works = (
