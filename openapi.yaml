@@ -3561,7 +3561,7 @@ components:
           enum: [allow, forbid, queue_one, queue_newest, queue, cancel_other, replace, '', null]
           nullable: true
           default: allow
-          description: What happens when a run is due while an earlier one is in flight.
+          description: What happens when a run is due while an earlier one is in flight. Empty means `allow`, and is shown as sent.
         executor: {type: string, maxLength: 1000, nullable: true, description: 'What kind of work the job is: `shell`, `http` or another
             of `GET /v1/executors`. `external`: the job runs elsewhere, and its hosts report the runs.'}
         executor_config:
@@ -3704,7 +3704,7 @@ components:
             additionalProperties: {type: string}
         concurrency:
           type: string
-          enum: [allow, forbid, queue_one, queue_newest, queue, cancel_other, replace]
+          enum: [allow, forbid, queue_one, queue_newest, queue, cancel_other, replace, '']
         executor: {type: string}
         executor_config:
           type: object

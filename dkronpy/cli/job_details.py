@@ -102,7 +102,8 @@ def _limits(job: Job) -> Iterator[Field]:
     """Yield how runs wait, repeat and end."""
     retry, catchup = job["retry"], job["catchup"]
     wait = f"after {retry['initial']} × {retry['factor']:g} up to {retry['maximum']}"
-    yield Field("Overlap", {"allow": "allowed", "forbid": "forbidden"}.get(job["concurrency"], job["concurrency"]))
+    overlap = job["concurrency"] or "allow"
+    yield Field("Overlap", {"allow": "allowed", "forbid": "forbidden"}.get(overlap, overlap))
     yield Field("Groups", ", ".join(job.get("concurrency_groups", ())))
     yield Field("Priority", str(job.get("priority") or ""))
     yield Field("Queue", f"up to {job['queue_limit']} waiting runs" if "queue_limit" in job else "")

@@ -516,7 +516,7 @@ class Job(TypedDict):
     parent_job: str
     processors: dict[str, dict[str, str]]
     concurrency: str
-    """Values: `allow`, `forbid`, `queue_one`, `queue_newest`, `queue`, `cancel_other`, `replace`."""
+    """Values: `allow`, `forbid`, `queue_one`, `queue_newest`, `queue`, `cancel_other`, `replace`, empty."""
     executor: str
     executor_config: dict[str, str]
     status: str

@@ -11,7 +11,9 @@ MAX_DETAIL: Final = 200
 """Characters kept of an act's detail."""
 OF_JOBS: Final = frozenset({"job", "run", "backfill", "link", "ping"})
 """The kinds of objects that have the name of a job."""
-_OF_THE_WRITE: Final = frozenset({"since", "created", "by", "removed_from", "holiday_days", "sealed"})
+_OF_THE_WRITE: Final = frozenset(
+    {"since", "created", "by", "removed_from", "holiday_days", "sealed", "empty_concurrency"}
+)
 """Fields that only servers set, so that they say nothing about what was changed."""
 
 

@@ -200,9 +200,9 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
         Concurrency,
         CHOICE,
         BeforeValidator(_allow_if_empty),
-        WithJsonSchema({"type": "string", "enum": [*Concurrency, ""]}, "validation"),
+        WithJsonSchema({"type": "string", "enum": [*Concurrency, ""]}),
     ] = Concurrency.ALLOW
-    """What happens when a run is due while an earlier one is in flight."""
+    """What happens when a run is due while an earlier one is in flight. Empty means `allow`, and is shown as sent."""
     executor: Text = ""
     """What kind of work the job is: `shell`, `http` or another of `GET /v1/executors`. `external`: the job runs
     elsewhere, and its hosts report the runs."""
@@ -241,6 +241,15 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     removed_from: Annotated[str, READ_ONLY] = ""
     """The directory on the servers from which the job was removed; empty if there is none. The job has been disabled
     since `updated_at`."""
+    empty_concurrency: Annotated[bool, READ_ONLY] = False
+    """Whether `concurrency` was written as "". Terraform plans a change unless it reads that back, and earlier releases
+    can't read it from the store."""
+
+    def document(self) -> dict[str, Any]:
+        shown = super().document()
+        if self.empty_concurrency:
+            shown["concurrency"] = ""
+        return shown
 
     @property
     def external(self) -> bool:
@@ -284,6 +293,8 @@ def parse_job(data: object, further: Callable[[Job], Iterable[tuple[str, str]]] 
     errors += [(field, message) for field, message in problems if field.partition(".")[0] not in unread]
     if errors:
         raise SpecError(errors)
+    if cast("dict[str, Any]", data).get("concurrency") == "":
+        return msgspec.structs.replace(job, empty_concurrency=True)
     return job
 
 

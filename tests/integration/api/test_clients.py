@@ -33,7 +33,7 @@ async def test_requests_of_go_and_terraform(api: TestClient) -> None:
     async with api.get("/v1/jobs/nightly") as response:
         read = await response.json()
     differing = {field for field, value in GO_JOB.items() if read[field] != value}
-    assert differing == {"id", "concurrency", "processors", "next", "starts_at"}
+    assert differing == {"id", "processors", "next", "starts_at"}
     assert (await api.delete("/v1/jobs/nightly")).status == 200
     assert (await api.get("/v1/jobs/nightly")).status == 404
 

@@ -47,7 +47,7 @@ export function Input({ form, field, value, onValue, shared }) {
   const text = (event) => onValue(event.target.value === '' ? field.empty : event.target.value);
   switch (field.kind) {
     case 'choice': {
-      const chosen = value ?? Object.keys(field.choices)[0];
+      const chosen = (value || field.ifEmpty) ?? value ?? Object.keys(field.choices)[0];
       const choices = chosen in field.choices ? field.choices : { [chosen]: chosen || '–', ...field.choices };
       return html`<select class="input" ...${shared} value=${chosen} onChange=${(event) => onValue(event.target.value)}>
         ${Object.entries(choices).map(([choice, word]) => html`<option key=${choice} value=${choice}>${word}</option>`)}</select>`;

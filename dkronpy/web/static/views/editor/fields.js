@@ -58,7 +58,7 @@ export const SECTIONS = [
     when: (draft) => here(draft) || draft.retries > 0 || draft.concurrency_groups?.length > 0, // else errors would have no field
     fields: [
       {
-        path: 'concurrency', label: 'If the previous run is still in progress', kind: 'choice',
+        path: 'concurrency', label: 'If the previous run is still in progress', kind: 'choice', ifEmpty: 'allow',
         choices: { allow: 'run anyway', forbid: 'skip the new run', queue_one: 'queue one run', queue_newest: 'queue only the newest run', queue: 'queue the new run', cancel_other: 'end the previous run first', replace: 'kill the previous run first' },
       },
       { path: 'concurrency_groups', label: 'Concurrency groups', one: 'Group', kind: 'names', of: 'group', most: 10, help: 'The job runs when one of them has room.' },

@@ -40,7 +40,7 @@ const WORDS = {
   parameters: (list) => names(list.map((one) => one?.name)),
   tags: (tags) => Object.entries(tags).map(([key, value]) => `${key}=${value}`).join(', '),
   wait_for_target: (length) => `waits up to ${length} for a node`,
-  concurrency: (choice) => `if one is still running, ${OVERLAP.choices[choice] ?? choice}`,
+  concurrency: (choice) => `if one is still running, ${OVERLAP.choices[choice || OVERLAP.ifEmpty] ?? choice}`,
   concurrency_groups: (list) => `in ${names(list)}`,
   priority: (level) => `priority ${level}`,
   retries: (number) => (Number(number) === 1 ? '1 retry' : `${number} retries`),

@@ -64,7 +64,7 @@ function JobFacts({ job }) {
     ['After', job.depends_on && `${job.depends_on.require} of ${job.depends_on.parents.map((parent) => `${parent.job} (${parent.on})`).join(', ')}, within ${job.depends_on.window}`],
     ['Executor', elsewhere ? 'none: the job runs elsewhere, and its hosts report it' : html`<span class="pill">${job.executor}</span> <${Command} job=${job} />`],
     ['Nodes', !elsewhere && (Object.keys(job.tags ?? {}).length ? pairs(job.tags) : 'all nodes')],
-    ['Overlap', !elsewhere && OVERLAPS[job.concurrency]],
+    ['Overlap', !elsewhere && OVERLAPS[job.concurrency || 'allow']],
     ['Groups', job.concurrency_groups.join(', ')],
     ['Retries', job.retries ? `${job.retries}, first after ${job.retry.initial}, on ${job.retry.on === 'any' ? 'any node' : 'the same node'}` : ''],
     ['Catch-up', !elsewhere && `${job.catchup.policy}, within ${job.catchup.window}`],
