@@ -53,8 +53,8 @@ def test_an_executor_that_one_node_has(agent: Agent, worker: ClusterNode, tmp_pa
         answer = agent.call("POST", "/v1/jobs", job)
         return "" if answer.status == 201 else answer.body.decode()
 
-    until(lambda: "is not known" not in write(), 30, "the server learns of the executor")
-    assert "executor_config.path" in write()
+    until(lambda: "is not known" not in write(most="1"), 30, "the server learns of the executor")
+    assert "executor_config.path" in write(most="1")
     assert "'x' is not a whole number" in write(path="x", most="x")
     assert not write(path=str(tmp_path / "file"))
     assert agent.get("/v1/executors/wait")["nodes"] == ["worker"]
@@ -66,7 +66,7 @@ def test_an_executor_that_one_node_has(agent: Agent, worker: ClusterNode, tmp_pa
     worker.kill()
     agent.terminate()
     agent.start()
-    assert "executor_config.path" in write(), "the server has not forgotten the executor"
+    assert "executor_config.path" in write(most="1"), "the server has not forgotten the executor"
     (tmp_path / "file").touch()
     worker.start([f"{HOST}:{agent.gossip_port}"])
     ended = agent.ended("job", group)

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import json
+import os
+import time
 import urllib.request
+import uuid
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -15,7 +18,7 @@ from aiohttp import web
 
 from tests.support.loop_thread import loop_thread
 from tests.support.processes import HOST
-from tests.support.servers import Server
+from tests.support.servers import Server, shared
 
 REGION = "eu-west-1"
 LOST = "lost"
@@ -139,3 +142,38 @@ def in_front_of(moto: Moto) -> Generator[Front]:
             yield front
         finally:
             thread.run(runner.cleanup())
+
+
+@contextmanager
+def as_aws(monkeypatch, folder: Path) -> Generator[Front]:
+    """Let this process, and those that it starts, use moto in place of AWS."""
+    with in_front_of(shared(Moto)) as front:
+        for name in [name for name in os.environ if name.startswith("AWS_")]:
+            monkeypatch.delenv(name)
+        for name, value in front.environment(folder).items():
+            monkeypatch.setenv(name, value)
+        yield front
+
+
+def new_cluster(ecs: Front) -> str:
+    """Return the name of a new cluster, log group and task definition."""
+    name = uuid.uuid4().hex
+    ecs.moto.call("ecs:CreateCluster", clusterName=name)
+    ecs.moto.call("logs:CreateLogGroup", logGroupName=name)
+    ecs.moto.call("ecs:RegisterTaskDefinition", family=name, containerDefinitions=[container("main", name)])
+    return name
+
+
+def container(name, group, region=REGION):
+    where = {"awslogs-group": group, "awslogs-region": region, "awslogs-stream-prefix": "dkron"}
+    return {"name": name, "image": "i", "memory": 100, "logConfiguration": {"logDriver": "awslogs", "options": where}}
+
+
+def write(ecs, group, *lines, container="main", region=REGION, at=None):
+    """Add lines to the log of the task, all with the same time."""
+    stream = {"logGroupName": group, "logStreamName": f"dkron/{container}/{ecs.tasks[-1].rpartition('/')[2]}"}
+    known = ecs.moto.call("logs:DescribeLogStreams", region, logGroupName=group)["logStreams"]
+    if stream["logStreamName"] not in [each["logStreamName"] for each in known]:
+        ecs.moto.call("logs:CreateLogStream", region, **stream)
+    now = at or time.time_ns() // 10**6
+    ecs.moto.call("logs:PutLogEvents", region, **stream, logEvents=[{"timestamp": now, "message": m} for m in lines])

@@ -136,7 +136,7 @@ def _served(env: Mapping[str, str]) -> str:
                 server = subprocess.Popen(
                     command,
                     cwd=ROOT,
-                    env=os.environ | options,
+                    env=os.environ | options | {"PYTHONPATH": ""},  # a test's packages must not reach later tests
                     stdin=subprocess.PIPE,
                     pass_fds=[listener.fileno()],
                 )

@@ -4,9 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-import os
 import time
-import uuid
 
 import pytest
 
@@ -14,10 +12,7 @@ from dkronpy.executors import Context, Failed
 from dkronpy.executors.ecs import aws, running
 from dkronpy.executors.found import find, read
 from dkronpy.runner.process import MARK
-from tests.integration.cli.conftest import Dkron
-from tests.support.ecs import LOST, REGION, Moto, error, in_front_of
-from tests.support.processes import Agent, until
-from tests.support.servers import shared
+from tests.support.ecs import LOST, REGION, as_aws, container, error, new_cluster, write
 
 pytestmark = pytest.mark.needs("moto_server")
 THROTTLED = error(400, "ThrottlingException")
@@ -27,44 +22,20 @@ DENIED = error(400, "AccessDeniedException", "not authorized")
 
 @pytest.fixture
 def ecs(monkeypatch, tmp_path):
-    with in_front_of(shared(Moto)) as front:
-        for name in [name for name in os.environ if name.startswith("AWS_")]:
-            monkeypatch.delenv(name)
-        for name, value in front.environment(tmp_path).items():
-            monkeypatch.setenv(name, value)
-        monkeypatch.setattr(running, "LOOK", 0.02)
-        monkeypatch.setattr(aws, "FIRST_PAUSE", 0.01)
+    monkeypatch.setattr(running, "LOOK", 0.02)
+    monkeypatch.setattr(aws, "FIRST_PAUSE", 0.01)
+    with as_aws(monkeypatch, tmp_path) as front:
         yield front
 
 
 @pytest.fixture
 def name(ecs):
-    """The name of a cluster, a log group and a task definition that only this test uses."""
-    name = uuid.uuid4().hex
-    ecs.moto.call("ecs:CreateCluster", clusterName=name)
-    ecs.moto.call("logs:CreateLogGroup", logGroupName=name)
-    ecs.moto.call("ecs:RegisterTaskDefinition", family=name, containerDefinitions=[container("main", name)])
-    return name
+    return new_cluster(ecs)
 
 
 @pytest.fixture
 def job(name):
     return {"taskdefName": name, "cluster": name, "region": REGION, "fargate": "true"}
-
-
-def container(name, group, region=REGION):
-    where = {"awslogs-group": group, "awslogs-region": region, "awslogs-stream-prefix": "dkron"}
-    return {"name": name, "image": "i", "memory": 100, "logConfiguration": {"logDriver": "awslogs", "options": where}}
-
-
-def write(ecs, group, *lines, container="main", region=REGION, at=None):
-    """Add lines to the log of the task, all with the same time."""
-    stream = {"logGroupName": group, "logStreamName": f"dkron/{container}/{ecs.tasks[-1].rpartition('/')[2]}"}
-    known = ecs.moto.call("logs:DescribeLogStreams", region, logGroupName=group)["logStreams"]
-    if stream["logStreamName"] not in [each["logStreamName"] for each in known]:
-        ecs.moto.call("logs:CreateLogStream", region, **stream)
-    now = at or time.time_ns() // 10**6
-    ecs.moto.call("logs:PutLogEvents", region, **stream, logEvents=[{"timestamp": now, "message": m} for m in lines])
 
 
 class Run:
@@ -343,43 +314,3 @@ async def test_a_node_with_the_rights_that_dkron_needed(ecs, job, run):
     ecs.faults["ListTasks"] = [DENIED]
     ecs.end()
     assert (await run("ecs", **job)).startswith("dkron: can't clean up after earlier runs: ecs:ListTasks: not auth")
-
-
-# ---- With an agent.
-
-
-def test_a_job_of_dkron_is_imported_runs_and_is_killed(ecs, name, job, tmp_path):
-    config = job | {
-        "fargate": "yes",
-        "env": "ENVIRONMENT=variable",
-        "service": "main",
-        "overrides": 'echo,"Hello from dkron"',
-        "propagateTags": "TASK_DEFINITION",
-        "maxAttempts": "5000",
-    }
-    file = tmp_path / "jobs.json"
-    file.write_text(json.dumps([{"name": "a", "schedule": "@manually", "executor": "ecs", "executor_config": config}]))
-    agent = Agent(tmp_path)
-    try:
-        dkron = Dkron(agent.start())
-        for action in ("created", "unchanged"):
-            assert [row["action"] for row in dkron.json("import", "dkron", str(file))] == [action]
-        group = agent.run("a")
-        until(lambda: ecs.tasks, 60, "the task has started")
-        write(ecs, name, "Hello from dkron")
-        ecs.end()
-        execution = agent.ended("a", group)
-        assert (execution["state"], agent.output(execution)) == ("success", b"Hello from dkron\n")
-        (override,) = ecs.sent("RunTask")[0]["overrides"]["containerOverrides"]
-        assert {"name": "ENVIRONMENT", "value": "variable"} in override["environment"]
-        assert {"name": "DKRON_JOB_NAME", "value": "a"} in override["environment"]
-        assert not [variable for variable in override["environment"] if variable["name"].startswith("AWS_")]
-
-        ecs.state = {"lastStatus": "RUNNING"}
-        group = agent.run("a")
-        until(lambda: len(ecs.tasks) == 2, 60, "the second task has started")
-        dkron("execution", "kill", "a", f"{group}-1-{execution['node_name']}")
-        assert agent.ended("a", group)["state"] == "killed"
-        assert [request["task"] for request in ecs.sent("StopTask")] == ecs.tasks[1:]
-    finally:
-        agent.clean_up()
