@@ -174,15 +174,17 @@ class Successor:
     # ---- afterwards
 
     async def _compare(self, data: DkronData | None) -> None:
-        """Notice if this directory is ahead of the one that was taken over: somebody has gone back to Dkron."""
+        """Notice if this directory has changes that the one that was taken over lacks, as after going back to Dkron. If
+        a majority took part, entries from before don't count: Dkron never committed them."""
         state = self._state
         try:
             if data is None and (self._raft / "raft.db").stat().st_mtime_ns > state.ended:
                 data = await asyncio.to_thread(read_data_dir, self._raft.parent)
         except (DumpError, OSError) as error:
             log.warning("can't tell whether Dkron has run since the takeover: %s", error)
-        taken = state.logs[state.taker]
-        if data is not None and data.index > taken.index:
+        if data is None or data.index <= state.logs[state.taker].index:
+            return
+        if data.written > state.ended or state.awaited:
             self._newer = (
                 f"{self._raft} has changes that were not taken over: dkron import dkron {self._raft} --replace "
                 "imports them"

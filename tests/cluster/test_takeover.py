@@ -129,12 +129,15 @@ def test_a_server_that_has_led_without_jobs_takes_over(server: Agent) -> None:
     assert names(server.start()) == ["a"]
 
 
-def test_warns_if_dkron_has_run_since(server: Agent) -> None:
+@pytest.mark.parametrize("since", [True, False])
+def test_warns_if_dkron_has_run_since(server: Agent, since: bool) -> None:
     dkron.write_data_dir(server.data, [job("a")])
     assert server.start().terminate() == 0
-    dkron.write_log(server.data, [dkron.entry(1001, dkron.set_job(job("b")))])
+    dkron.write_log(
+        server.data, [dkron.entry(1001, dkron.set_job(job("b")), written=time.time_ns() if since else dkron.WRITTEN)]
+    )
     assert names(server.start()) == ["a"]
-    assert "has changes that were not taken over" in warnings(server)
+    assert ("has changes that were not taken over" in warnings(server)) == since
 
 
 def test_a_server_without_jobs_points_to_the_file_of_dkron_1(server: Agent) -> None:
