@@ -90,6 +90,8 @@ class Successor:
         """Return once the cluster has Dkron's jobs, or needs none from this server. The mirror must be loaded. Raises
         StartError."""
         data = await self._read() if self._has_data and not self._state.ended else None
+        if data is not None and not data.index:  # it never joined Dkron's cluster, so it can't speak for it
+            data, self._has_data = None, False
         while True:
             try:
                 if data is not None:

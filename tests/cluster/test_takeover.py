@@ -129,6 +129,13 @@ def test_a_server_that_has_led_without_jobs_takes_over(server: Agent) -> None:
     assert names(server.start()) == ["a"]
 
 
+def test_an_empty_log_does_not_use_up_the_takeover(server: Agent) -> None:
+    dkron.write_log(server.data, [])
+    assert server.start().terminate() == 0
+    dkron.write_data_dir(server.data, [job("a")])
+    assert names(server.start()) == ["a"]
+
+
 @pytest.mark.parametrize("since", [True, False])
 def test_warns_if_dkron_has_run_since(server: Agent, since: bool) -> None:
     dkron.write_data_dir(server.data, [job("a")])
