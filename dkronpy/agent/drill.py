@@ -14,7 +14,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from aiohttp import ClientError, web
+from aiohttp import web
 
 from dkronpy.agent import saboteur
 from dkronpy.agent.status import Faults
@@ -28,7 +28,7 @@ from dkronpy.model.times import parse_rfc3339
 from dkronpy.model.units import SECOND
 from dkronpy.node.limits import Limits, refusal
 from dkronpy.rpc.channel import MAX_FRAME, ChannelError, Keys, answer, converse
-from dkronpy.rpc.dialer import Dialer
+from dkronpy.rpc.dialer import Dialer, answered_within
 from dkronpy.rpc.tls import Handler, websocket_handler
 from dkronpy.runner.directories import Directories
 from dkronpy.store.contract import StoreError
@@ -110,23 +110,18 @@ class Drilled:
         if server.name == self._name:
             return self._handle(strike)
         address = server.tags["rpc_addr"]
-        try:
-            async with asyncio.timeout(WITHIN):
-                return await self._dialer.ask(
-                    server.name,
-                    address,
-                    PATH,
-                    strike,
-                    kind=KIND,
-                    node=self._name,
-                    keys=self._keys,
-                    reply=Condition,
-                    longest=MAX_FRAME,
-                )
-        except (ChannelError, ClientError, OSError) as error:
-            old = getattr(error, "status", None) == 404
-            reason = "its release has no drills" if old else str(error) or f"no answer within {WITHIN:.0f} s"
-            raise ConnectionError(reason) from error
+        async with answered_within(WITHIN, too_old="its release has no drills"):
+            return await self._dialer.ask(
+                server.name,
+                address,
+                PATH,
+                strike,
+                kind=KIND,
+                node=self._name,
+                keys=self._keys,
+                reply=Condition,
+                longest=MAX_FRAME,
+            )
 
     def handler(self) -> Handler:
         """Return the handler of `PATH`."""

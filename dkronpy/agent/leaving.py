@@ -7,11 +7,11 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import Final
 
-from aiohttp import ClientError, WSServerHandshakeError, web
+from aiohttp import web
 
 from dkronpy.model.member import Member
 from dkronpy.rpc.channel import MAX_FRAME, ChannelError, Keys, answer, one_by_one
-from dkronpy.rpc.dialer import Dialer
+from dkronpy.rpc.dialer import Dialer, answered_within
 from dkronpy.rpc.tls import Handler, websocket_handler
 
 log = logging.getLogger(__name__)
@@ -25,15 +25,8 @@ WITHIN: Final = 5.0
 async def ask(dialer: Dialer, name: str, keys: Keys, node: Member) -> None:
     """Ask a node to leave, as the server `name`. Raises ConnectionError unless it has agreed."""
     address = node.tags["rpc_addr"]
-    try:
-        async with asyncio.timeout(WITHIN):
-            await dialer.ask(
-                node.name, address, PATH, None, kind=KIND, node=name, keys=keys, reply=None, longest=MAX_FRAME
-            )
-    except (ChannelError, ClientError, OSError) as error:
-        old = isinstance(error, WSServerHandshakeError) and error.status == 404
-        reason = "its release is too old for that" if old else str(error) or f"no answer within {WITHIN:.0f} s"
-        raise ConnectionError(reason) from error
+    async with answered_within(WITHIN, too_old="its release is too old for that"):
+        await dialer.ask(node.name, address, PATH, None, kind=KIND, node=name, keys=keys, reply=None, longest=MAX_FRAME)
 
 
 def handler(name: str, keys: Keys, leave: Callable[[], Awaitable[None]]) -> Handler:

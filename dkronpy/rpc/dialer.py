@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import ssl
 from collections.abc import AsyncGenerator, Awaitable, Callable
@@ -36,6 +37,18 @@ def open_session() -> ClientSession:
     """Return a session for a Dialer. By default, aiohttp would allow only 100 connections at a time, but a leader needs
     one to every node."""
     return ClientSession(connector=TCPConnector(limit=0))
+
+
+@asynccontextmanager
+async def answered_within(seconds: float, *, too_old: str) -> AsyncGenerator[None]:
+    """Limit the time of a request to another node. Raises ConnectionError with a reason for users, which is `too_old`
+    if the node's release lacks the path."""
+    try:
+        async with asyncio.timeout(seconds):
+            yield
+    except (ChannelError, ClientError, OSError) as error:
+        old = isinstance(error, WSServerHandshakeError) and error.status == 404
+        raise ConnectionError(too_old if old else str(error) or f"no answer within {seconds:.0f} s") from error
 
 
 class Dialer:
