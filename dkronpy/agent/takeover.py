@@ -37,7 +37,7 @@ LOOK: Final = 0.1
 RETRY: Final = 1.0
 """Seconds until a write that has failed is repeated."""
 MOST_LEFT_OUT: Final = 100
-LAST_BREATH: Final = 5 * SECOND
+START_DELAY: Final = 5 * SECOND
 """A fire that was due this long (ns) before Dkron's last write may not have started yet."""
 PACKAGE_DATA: Final = Path("/dkron.data")
 """Where the service of Dkron's packages keeps its data."""
@@ -193,7 +193,7 @@ class Successor:
             )
 
     def warnings(self) -> list[str]:
-        """Return what of Dkron has not moved here."""
+        """Return warnings about jobs and nodes that have not moved from Dkron."""
         warnings = []
         if remaining := sorted(member.name for member in self._members() if member.alive and _is_dkron(member)):
             warnings.append(
@@ -206,7 +206,7 @@ class Successor:
         return warnings
 
     def _elsewhere(self) -> str:
-        """Return another place where a Dkron has left its data, and how to get them."""
+        """Return another place where a Dkron has left its data, and how to import it."""
         hidden = os.path.isdir(PACKAGE_DATA) and not os.access(PACKAGE_DATA, os.X_OK)
         if hidden or is_data_dir(PACKAGE_DATA):
             return f"{PACKAGE_DATA}: stop both, copy its raft/ to {self._raft} for this server's user, and start again"
@@ -237,7 +237,7 @@ def _unfired_since(data: DkronData, jobs: Sequence[Mapped]) -> dict[str, int]:
             ahead = parse_rfc3339(source["next"]) if source.get("next") else 0
         except ValueError:  # after 2262, so it owes none
             continue
-        since[job.name] = max(ahead - 1, data.written - LAST_BREATH, *(run["group"] or 0 for run in job.executions))
+        since[job.name] = max(ahead - 1, data.written - START_DELAY, *(run["group"] or 0 for run in job.executions))
     return since
 
 

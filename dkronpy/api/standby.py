@@ -107,8 +107,8 @@ class StandbyRoutes:
         if (mine := self._mine).standby and _is_settled(mine):
             raise Problem(
                 409,
-                f"the other cluster may be running the jobs, and can't be stopped: {mine.trouble}. To take over all "
-                "the same: dkron standby promote --force (?force=true)",
+                f"the other cluster may be running the jobs, and can't be stopped: {mine.trouble}. To take over "
+                "anyway: dkron standby promote --force (?force=true)",
             )
         return await self.get(request)
 

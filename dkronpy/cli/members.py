@@ -35,12 +35,12 @@ def named(members: Sequence[Member], name: str) -> Member:
 
 
 def client_of(context: Context, known: Client, server: Member) -> Client:
-    """Return a client of a server, at the address in its tags. `known` is the client that told them: a token that was
+    """Return a client of a server, at the address in its tags. `known` is the client that listed it: a token that was
     sent over TLS is not sent without it. Raises CommandError if another server answers there."""
     name, tags = server["Name"], server["Tags"]
     host, _, port = tags.get(ADDRESS_TAG, "").rpartition(":")
     if not host:
-        raise CommandError(f"{name} does not tell the address of its API: pass it with --api")
+        raise CommandError(f"{name} does not advertise the address of its API: pass it with --api")
     scheme = "https" if tags.get(SCHEME_TAG) == "https" else urlsplit(known.url).scheme
     host = server["Addr"] if host.strip("[]") in ("0.0.0.0", "::") else host.strip("[]")
     client = context.client_for(_url(scheme, host, port))

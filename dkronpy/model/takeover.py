@@ -23,7 +23,7 @@ class Takeover(msgspec.Struct, frozen=True, omit_defaults=True):
     logs: dict[str, RaftLog] = {}
     """Those that the servers have offered, by server."""
     taker: str = ""
-    """The server whose directory is taken over. None has been chosen if the cluster already had jobs."""
+    """The server whose directory is taken over. It stays empty if the cluster already had jobs."""
     ended: int = 0
     """When (ns) it ended."""
     left_out: tuple[str, ...] = ()
@@ -66,6 +66,6 @@ class Takeover(msgspec.Struct, frozen=True, omit_defaults=True):
         if self.taker or not self.awaited:
             return f"{self.taker or self.newest} is taking over Dkron's jobs"
         return (
-            f"Dkron's jobs may be newer, or still run, on {', '.join(self.awaited)}: replace Dkron there too; if that "
-            f"is not possible, make sure that it has stopped, and start {self.newest} with --take-over=alone"
+            f"Dkron may still be running, or have newer jobs, on {', '.join(self.awaited)}: replace Dkron there too; "
+            f"if that is not possible, make sure that it has stopped, and start {self.newest} with --take-over=alone"
         )
