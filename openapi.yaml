@@ -3490,6 +3490,7 @@ components:
         owner: {type: string, maxLength: 1000, nullable: true}
         owner_email: {type: string, maxLength: 1000, nullable: true}
         disabled: {type: boolean, nullable: true}
+        shadow: {type: boolean, nullable: true, description: 'Records when and where the job would run, but starts nothing and tells nobody.'}
         tags:
           type: object
           additionalProperties: {type: string, maxLength: 1000}
@@ -3667,9 +3668,9 @@ components:
       description: A job with its state.
       required: [id, name, displayname, timezone, schedule, owner, owner_email, success_count, error_count, last_success, last_error, disabled,
         tags, metadata, retries, dependent_jobs, parent_job, processors, concurrency, executor, executor_config, status, check, next, ephemeral,
-        starts_at, expires_at, depends_on, schedules, spread, calendars, blackouts, hash, hash_id, retry, catchup, queue_limit, concurrency_groups,
-        priority, wait_for_target, retention, notify, grace, expected, parameters, notes, source, removed_from, created_at, updated_at,
-        running, waiting, missed_count, last_missed, usual_seconds]
+        starts_at, expires_at, depends_on, schedules, spread, calendars, blackouts, hash, hash_id, shadow, retry, catchup, queue_limit,
+        concurrency_groups, priority, wait_for_target, retention, notify, grace, expected, parameters, notes, source, removed_from, created_at,
+        updated_at, running, waiting, missed_count, last_missed, usual_seconds]
       properties:
         id: {type: string}
         name: {type: string}
@@ -3732,6 +3733,7 @@ components:
           type: string
           enum: [independent, dsari]
         hash_id: {type: string}
+        shadow: {type: boolean}
         retry:
           type: object
           properties:
@@ -4875,7 +4877,7 @@ components:
         reason:
           type: string
           enum: ['', overlap, paused, excluded, no_target, outside_window, superseded, not_wanted, too_many_targets, queue_full, group_full,
-            cancelled, deleted, no_report, disabled]
+            cancelled, deleted, no_report, disabled, shadow]
           description: Why it was skipped or missed, or what it is waiting for.
         trigger:
           type: string

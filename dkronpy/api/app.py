@@ -37,6 +37,7 @@ from dkronpy.api.joining import JoiningRoutes
 from dkronpy.api.last_day import LastDay
 from dkronpy.api.links import USE, LinkRoutes, is_use
 from dkronpy.api.monitoring import HealthRoutes, MetricsRoutes
+from dkronpy.api.moves import MoveRoutes
 from dkronpy.api.nodes import ExecutorRoutes, NodeRoutes, SourceRoutes
 from dkronpy.api.notifications import NotificationRoutes, RecipientRoutes
 from dkronpy.api.openapi import DocumentRoutes
@@ -97,6 +98,7 @@ def build(services: Services, job_json: JobJson) -> web.Application:
         ChannelRoutes(context),
         SecretRoutes(context),
         BackfillRoutes(context),
+        MoveRoutes(context),
         ExplainRoutes(context),
         ChangeRoutes(context),
         ActivityRoutes(context),

@@ -15,6 +15,7 @@ from dkronpy.catalog.controls import Alarms, Calendars, ConcurrencyGroups, Contr
 from dkronpy.catalog.external_runs import ExternalRuns, Pings
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.mirror import Mirror
+from dkronpy.catalog.moves import Moves
 from dkronpy.catalog.output_feed import OutputFeed
 from dkronpy.catalog.requests import Backfills, Links, Requests
 from dkronpy.catalog.secrets import JobSecrets, Sealing
@@ -53,6 +54,7 @@ class Catalog:
         self.jobs = Jobs(store, mirror, now)
         self.requests = Requests(store, mirror, now)
         self.backfills = Backfills(store, mirror, now)
+        self.moves = Moves(store, mirror, now)
         self.links = Links(store, mirror, now, self.requests)
         self.controls = Controls(store, mirror, now)
         self.pairings = Pairings(store, mirror, now)

@@ -127,8 +127,8 @@ class Jobs(Writer):
             changed = old is None or counts is not None or job != msgspec.structs.replace(old, since=since)
             if changed:
                 operations += [
-                    Put(keys.job(name), encode(job)),
-                    Put(keys.edit(name, since), encode(Edit(since, by, job, counts))),
+                    Put(keys.job(name), encode(job.storable)),
+                    Put(keys.edit(name, since), encode(Edit(since, by, job, counts).storable)),
                     self._written(by, old, job, restored=state is not None),
                 ]
                 if not set(job.parents) <= set(() if old is None else old.parents):
@@ -217,6 +217,8 @@ class Jobs(Writer):
             ]
             if name in self._mirror.backfills:
                 operations.append(Delete(keys.backfill(name)))
+            if name in self._mirror.moves:
+                operations.append(Delete(keys.move(name)))
             if name not in self._mirror.states:  # without a state, a later leader would miss the deletion
                 guards.append(Guard(keys.state(name), 0))
                 operations.append(Put(keys.state(name), encode(JobState())))

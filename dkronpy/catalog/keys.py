@@ -16,6 +16,7 @@ from dkronpy.model.credentials import Link, LinkSecret, SecretRecord, TokenRecor
 from dkronpy.model.execution import execution_id, parse_execution_id
 from dkronpy.model.external_runs import HostReport, PingKey
 from dkronpy.model.job import Edit, Job, JobState
+from dkronpy.model.moving import Move
 from dkronpy.model.notification import Alarm, Notification
 from dkronpy.model.options import Description
 from dkronpy.model.order import Key
@@ -179,6 +180,7 @@ class Keys:
         self.imported = Named(root, "imported", ImportedRuns)
         self.calendar = Named(root, "calendars", CalendarRecord)
         self.backfill = Named(root, "backfills", Backfill)
+        self.move = Named(root, "moves", Move)
         self.drain = Quoted(root, "drains", Drain)
         self.concurrency_group = Quoted(root, "groups", ConcurrencyGroup)
         self.cursor = Single(root, "cursor", Cursor)

@@ -94,6 +94,7 @@ class Mirror:
         self.imported = self.table(keys.imported)
         self.backfills = self.table(keys.backfill)
         """The newest backfill of each job that has had one."""
+        self.moves = self.table(keys.move)
         self.drains = self.table(keys.drain)
         """By node."""
         self.concurrency_groups = self.table(keys.concurrency_group)

@@ -202,6 +202,14 @@ class Client:
         """Start no more fires of a job's backfill. Runs in flight continue."""
         return self._ask("DELETE", f"{_job(name)}/backfill")
 
+    def set_counterpart(self, name: str, counterpart: Mapping[str, Any]) -> None:
+        """Say where a job's old scheduler has it. The cluster then compares the two."""
+        self._ask("PUT", f"{_job(name)}/counterpart", body=dict(counterpart))
+
+    def forget_counterpart(self, name: str) -> None:
+        """Stop comparing a job with its old scheduler."""
+        self._ask("DELETE", f"{_job(name)}/counterpart")
+
     def graph(self, name: str | None = None) -> list[GraphJob]:
         """Return the jobs that have parents or dependents. With a name, return only that job and those connected with
         it."""

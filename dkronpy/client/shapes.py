@@ -322,7 +322,7 @@ class Execution(TypedDict):
     reason: str
     """Why it was skipped or missed, or what it is waiting for. Values: empty, `overlap`, `paused`, `excluded`,
     `no_target`, `outside_window`, `superseded`, `not_wanted`, `too_many_targets`, `queue_full`, `group_full`,
-    `cancelled`, `deleted`, `no_report`, `disabled`."""
+    `cancelled`, `deleted`, `no_report`, `disabled`, `shadow`."""
     trigger: str
     """Values: `schedule`, `manual`, `parent`, `backfill`, `create`, `file`, `link`."""
     trigger_type: str
@@ -534,6 +534,7 @@ class Job(TypedDict):
     hash: str
     """Values: `independent`, `dsari`."""
     hash_id: str
+    shadow: bool
     retry: dict[str, Any]
     catchup: dict[str, str]
     queue_limit: int

@@ -16,6 +16,7 @@ from dkronpy.importing.changes import ChangeKind, ImportChange
 from dkronpy.importing.dump import Json
 from dkronpy.model.executors import parse
 from dkronpy.model.fields import check_env_name
+from dkronpy.model.moving import Counterpart
 from dkronpy.model.names import spelled
 from dkronpy.model.options import ConfigError
 from dkronpy.model.shell import ShellConfig
@@ -59,6 +60,8 @@ class Mapped:
     """How many further executions are imported one by one, once the job exists."""
     former_config: Json | None = None
     """The `executor_config` that an earlier release wrote for the same source. An existing job keeps it."""
+    counterpart: Counterpart | None = None
+    """Where the job goes on running while it is a shadow here; None if that can't be watched."""
 
 
 @dataclass
@@ -76,6 +79,7 @@ class JobDraft:
     only_new: tuple[str, ...] = ()
     wish: str = ""
     former_config: Json | None = None
+    counterpart: Counterpart | None = None
 
     def note(self, kind: ChangeKind, text: str) -> None:
         """Add a change."""

@@ -12,7 +12,7 @@ MAX_DETAIL: Final = 200
 OF_JOBS: Final = frozenset({"job", "run", "backfill", "link", "ping"})
 """The kinds of objects that have the name of a job."""
 _OF_THE_WRITE: Final = frozenset(
-    {"since", "created", "by", "removed_from", "holiday_days", "sealed", "empty_concurrency"}
+    {"since", "created", "by", "removed_from", "holiday_days", "sealed", "empty_concurrency", "handover"}
 )
 """Fields that only servers set, so that they say nothing about what was changed."""
 

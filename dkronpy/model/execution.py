@@ -134,6 +134,8 @@ class Reason(StrEnum):
     """The job runs elsewhere, and no host reported the run in time. A waiting fire has this reason, too."""
     DISABLED = "disabled"
     """Its parents' runs would have started it, but the job is disabled, or outside `starts_at` and `expires_at`."""
+    SHADOW = "shadow"
+    """The job is a shadow. The obstacle says where it would have run, or why it would not."""
 
 
 _LEFT_OUT = frozenset(
@@ -161,6 +163,10 @@ class Obstacle(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The job's executor, which no node can run."""
     tagged: bool = False
     """With `executor`: whether only nodes with the job's tags count."""
+    nodes: tuple[str, ...] = ()
+    """The nodes on which a shadow would have run."""
+    otherwise: str = ""
+    """The reason why a shadow would not have run anyway."""
 
 
 class Origin(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

@@ -30,6 +30,7 @@ _REASONS: Final[dict[str, str]] = {
     Reason.DELETED: "the job was deleted while it waited",
     Reason.NO_REPORT: "no host reported a run in time",
     Reason.DISABLED: "its parents would have started it, but it was disabled, or outside starts_at and expires_at",
+    Reason.SHADOW: "the job is a shadow",
 }
 _WAITING: Final[dict[str, str]] = {
     **_REASONS,
@@ -38,8 +39,8 @@ _WAITING: Final[dict[str, str]] = {
     Reason.NO_REPORT: "no host has reported a run yet",
 }
 """The words for runs that wait."""
-_DETAILED: Final = frozenset({Reason.NO_TARGET, Reason.NOT_WANTED})
-"""Reasons whose records name the nodes that were away."""
+_DETAILED: Final = frozenset({Reason.NO_TARGET, Reason.NOT_WANTED, Reason.SHADOW})
+"""Reasons whose records name nodes."""
 _SELF_EXPLAINING: Final = frozenset({Reason.EXCLUDED, Reason.NO_TARGET})
 """Reasons for which the `error` of a skipped fire says everything, also in a record without an obstacle."""
 _IF_URGENT: Final = "If its work can't wait, run the job now."
@@ -56,6 +57,10 @@ _ADVICE: Final[dict[str, str]] = {
 
 def as_error(obstacle: Obstacle) -> str:
     """Return the `error` of a record with this obstacle."""
+    if obstacle.nodes:
+        return f"it would have run on {', '.join(obstacle.nodes)}"
+    if obstacle.otherwise:
+        return f"it would not have run anyway ({obstacle.otherwise})"
     if obstacle.in_flight:
         return f"run {obstacle.in_flight} is in flight"
     if obstacle.ahead:

@@ -154,6 +154,15 @@ def _allow_if_empty(value: Any) -> Any:
     return Concurrency.ALLOW if value == "" else value
 
 
+class Handover(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """Marks a revision that only applies while the job is switched from one scheduler to another."""
+
+    open: bool = False
+    """Whether it is still unknown whose the fires are. They wait, and later revisions decide them."""
+    elsewhere: tuple[str, ...] = ()
+    """The nodes on which the other scheduler runs these fires."""
+
+
 class Job(Document, frozen=True, gc=False, omit_defaults=True):
     """One revision of a job's definition."""
 
@@ -183,6 +192,8 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     owner: Text = ""
     owner_email: Text = ""
     disabled: bool = False
+    shadow: bool = False
+    """Records when and where the job would run, but starts nothing and tells nobody."""
     tags: Texts = {}
     """The tags that a node must have to run the job. `VALUE:COUNT` picks COUNT of these nodes."""
     metadata: Values = {}
@@ -244,6 +255,31 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     empty_concurrency: Annotated[bool, READ_ONLY] = False
     """Whether `concurrency` was written as "". Terraform plans a change unless it reads that back, and earlier releases
     can't read it from the store."""
+    handover: Annotated[Handover | None, READ_ONLY] = None
+    stored_disabled: Annotated[bool, READ_ONLY] = False
+    """Only in the store: `disabled` is set just for earlier releases, which would run the job. See `storable`."""
+
+    def __post_init__(self) -> None:
+        if self.stored_disabled:
+            msgspec.structs.force_setattr(self, "disabled", False)
+            msgspec.structs.force_setattr(self, "stored_disabled", False)
+
+    @property
+    def storable(self) -> object:
+        """What to encode for the store. Releases up to 0.2.0 know nothing of shadows, so they find them disabled."""
+        if self.disabled or not (self.shadow or self.waits):
+            return self
+        return {**msgspec.to_builtins(self), "disabled": True, "stored_disabled": True}
+
+    @property
+    def waits(self) -> bool:
+        """Whether its fires wait for the end of a switch."""
+        return self.handover is not None and self.handover.open
+
+    @property
+    def scheduled(self) -> bool:
+        """Whether the leader decides fires of its schedule."""
+        return not (self.disabled or self.parent_job or self.depends_on is not None or self.waits)
 
     def document(self) -> dict[str, Any]:
         shown = super().document()
@@ -433,3 +469,9 @@ class Edit(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     job: Job | None = None
     restored: JobState | None = None
     """The counters that a restore brings along."""
+
+    @property
+    def storable(self) -> object:
+        """What to encode for the store."""
+        job = None if self.job is None else self.job.storable
+        return self if job is self.job else {**msgspec.to_builtins(self), "job": job}

@@ -70,7 +70,7 @@ def first_after(schedule: Schedule, after: int) -> int | None:
 
 def next_fire(job: Job, schedule: Schedule, after: int) -> int | None:
     """Return the first fire after `after` (ns) that lies within the job's `starts_at` and `expires_at`, if any."""
-    if job.disabled or job.parent_job or job.depends_on is not None:
+    if not job.scheduled:
         return None
     if job.starts_at is not None and after < job.starts_at:
         after = job.starts_at - 1
@@ -97,7 +97,7 @@ def last_fire(job: Job, schedule: Schedule, after: int, before: int) -> int | No
 
 def count_fires(job: Job, schedule: Schedule, after: int, until: int) -> int:
     """Return the number of fires in (after, until]."""
-    if job.disabled or job.parent_job or job.depends_on is not None:
+    if not job.scheduled:
         return 0
     if job.starts_at is not None:
         after = max(after, job.starts_at - 1)

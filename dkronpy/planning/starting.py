@@ -50,6 +50,9 @@ def start(board: Board, step: Step, decision: Decision, now: int) -> None:
         last=decision.last,
         count=decision.count,
     )
+    if job.shadow:
+        _skip(board, step, decided, _in_shadow(board, job, decided, decision.reason))
+        return
     if job.executor == EXTERNAL:
         if trigger is not Trigger.SCHEDULE or not is_reported(board, job.name, fire):
             outcome = decide_fire(decided, job, decision.reason, decision.obstacle, now)
@@ -62,6 +65,11 @@ def start(board: Board, step: Step, decision: Decision, now: int) -> None:
         _skip(board, step, decided, Blocker(decision.reason, decision.obstacle))
         return
     nodes, missing = find_nodes(board, job, decided)
+    if job.handover is not None and nodes:
+        nodes = [node for node in nodes if node not in job.handover.elsewhere]
+        if not nodes:
+            _skip(board, step, decided, _in_shadow(board, job, decided, None))
+            return
     no_node = missing is not None and missing.reason is Reason.NO_TARGET
     blocker = find_blocker(board, job, new=True)
     if blocker is not None and (refusal := _may_not_queue(board, job, blocker, trigger, no_node=no_node)) is not None:
@@ -81,6 +89,16 @@ def start(board: Board, step: Step, decision: Decision, now: int) -> None:
         launch(board, step, job, decided, nodes)
         if now - fire > job.grace and trigger is Trigger.SCHEDULE:
             step.set_state(board.states, job.name, started_late(board, board.state(job.name), job, fire, group))
+
+
+def _in_shadow(board: Board, job: Job, decided: Execution, reason: Reason | None) -> Blocker:
+    """Return what is recorded instead of a run that another scheduler starts. `reason` would keep it from running."""
+    if reason is not None:
+        return Blocker(Reason.SHADOW, Obstacle(otherwise=reason))
+    nodes, missing = find_nodes(board, job, decided)
+    return Blocker(
+        Reason.SHADOW, Obstacle(nodes=tuple(nodes)) if missing is None else Obstacle(otherwise=missing.reason)
+    )
 
 
 def find_blocker(board: Board, job: Job, *, new: bool) -> Blocker | None:

@@ -29,6 +29,11 @@ def matching(tags: Mapping[str, str], members: Iterable[Member]) -> list[str]:
     return sorted(member.name for member in _with_tags(tags, members) if member.alive)
 
 
+def expected(tags: Mapping[str, str], members: Iterable[Member]) -> list[Member]:
+    """Return the members that have every tag and are present or may come back, sorted by name."""
+    return sorted((member for member in _with_tags(tags, members) if member.status in EXPECTED), key=lambda m: m.name)
+
+
 def able(job: Job, members: Iterable[Member]) -> Iterable[Member]:
     """Return the members that can run the job's executor."""
     executor = job.executor
