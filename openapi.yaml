@@ -1696,6 +1696,149 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         "507": {$ref: "#/components/responses/Full"}
 
+  /v1/moves:
+    get:
+      tags: [jobs]
+      operationId: moves
+      x-needs: view
+      summary: The jobs that have a counterpart at an old scheduler, and who runs them.
+      responses:
+        "200":
+          description: The jobs, by name.
+          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Move"}}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+
+  /v1/jobs/{job}/counterpart:
+    parameters: [{$ref: "#/components/parameters/Job"}]
+    put:
+      tags: [jobs]
+      operationId: setCounterpart
+      x-needs: admin
+      summary: Say where the job's old scheduler has it. The cluster then watches it there, and can switch it.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: "#/components/schemas/Counterpart"}}}
+      responses:
+        "204": {description: The counterpart is stored.}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/Full"}
+    delete:
+      tags: [jobs]
+      operationId: forgetCounterpart
+      x-needs: admin
+      summary: Forget the job's counterpart and its comparison. Both sides stay as they are.
+      responses:
+        "204": {description: The job has no counterpart.}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/Full"}
+
+  /v1/jobs/{job}/take:
+    parameters: [{$ref: "#/components/parameters/Job"}]
+    post:
+      tags: [jobs]
+      operationId: takeOver
+      x-needs: edit
+      summary: Stop a shadow at its old scheduler, and run it here from the next fire on. Returns at once.
+      description: Asking again changes nothing. Dependent jobs move with their parents.
+      requestBody: &switchRequest
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                by_hand:
+                  type: boolean
+                  nullable: true
+                  default: false
+                  description: Only let the job's fires wait. You switch the old scheduler, and then send `POST /v1/jobs/{job}/switch`.
+      responses: &switchResponses
+        "202":
+          description: The request is stored. `GET /v1/moves` shows its progress.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Move"}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/Full"}
+
+  /v1/jobs/{job}/give-back:
+    parameters: [{$ref: "#/components/parameters/Job"}]
+    post:
+      tags: [jobs]
+      operationId: giveBack
+      x-needs: edit
+      summary: Let the old scheduler run the job again from the next fire on, and keep it here as a shadow. Returns at once.
+      requestBody: *switchRequest
+      responses: *switchResponses
+
+  /v1/jobs/{job}/switch:
+    parameters: [{$ref: "#/components/parameters/Job"}]
+    post:
+      tags: [jobs]
+      operationId: finishSwitch
+      x-needs: edit
+      summary: End a switch by hand, after you have stopped or started the job at its old scheduler.
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                at: {type: string, format: date-time, nullable: true, description: "When you did that; now, if it is not given."}
+      responses:
+        "200":
+          description: The job is on the other side.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Move"}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/Full"}
+    delete:
+      tags: [jobs]
+      operationId: cancelSwitch
+      x-needs: edit
+      summary: Call off a switch by hand, or one whose fires don't wait yet. The old scheduler must be as it was.
+      responses:
+        "200":
+          description: The job stays on its side.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Move"}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/Full"}
+
   /v1/graph:
     get:
       tags: [jobs]
@@ -3439,6 +3582,25 @@ components:
         schedule: {type: string, nullable: true}
         duration: {type: string, nullable: true, default: 0s}
         timezone: {type: string, maxLength: 1000, nullable: true, description: 'An IANA name. Empty: the job''s or calendar''s zone.'}
+    Counterpart:
+      type: object
+      required: [scheduler, name]
+      properties:
+        scheduler:
+          type: string
+          enum: [cron, systemd, kubernetes, dkron, dsari]
+        name: {type: string, maxLength: 20000, minLength: 1, description: 'Its name there. For cron, the command as the crontab has it.'}
+        place: {type: string, maxLength: 1000, nullable: true, description: 'The crontab''s path (empty: the crontab of `user`), the CronJob''s
+            namespace, Dkron''s URL, or dsari''s configuration directory.'}
+        user: {type: string, maxLength: 1000, nullable: true, description: 'For cron, the user who runs the command. For systemd, the user
+            whose own timer it is.'}
+        schedule: {type: string, maxLength: 20000, nullable: true, description: 'Its schedule, as written there.'}
+        nodes:
+          type: array
+          items: {type: string, maxLength: 1000}
+          maxItems: 100
+          nullable: true
+          description: 'The nodes on whose machines the old scheduler runs. Empty: those with the job''s tags.'
     ScheduleEntry:
       type: object
       required: [schedule]
@@ -4448,7 +4610,7 @@ components:
     Action:
       type: string
       enum: [created, changed, enabled, disabled, deleted, restored, ran, ended, cleared, paused, resumed, drained, undrained, used, tested,
-        read, reported, imported, left, drilled, signed-in, signed-out, refused]
+        read, reported, imported, switched, left, drilled, signed-in, signed-out, refused]
     Alarm:
       type: object
       description: A fault of the cluster.
@@ -5366,6 +5528,25 @@ components:
           type: array
           items: {type: number, nullable: true}
           description: The largest delay of a scheduled start, in seconds.
+    Move:
+      type: object
+      description: A job that has a counterpart at its old scheduler.
+      required: [job_name, scheduler, side, by_hand, fires_wait_since, waiting, failure, cut]
+      properties:
+        job_name: {type: string}
+        scheduler:
+          type: string
+          enum: [cron, systemd, kubernetes, dkron, dsari]
+        side:
+          type: string
+          enum: [there, taking, here, giving_back]
+        by_hand: {type: boolean, description: Whether the switch waits for a person.}
+        fires_wait_since: {type: string, format: date-time, nullable: true, description: Since when its fires have been waiting for the
+            end of the switch.}
+        waiting: {type: string, description: Why the switch is not done yet.}
+        failure: {type: string, description: Why the newest switch was called off.}
+        cut: {type: string, format: date-time, nullable: true, description: 'Where the newest switch has cut. One side has run the fires
+            up to this time, the other runs the later ones.'}
     NearbyFire:
       type: object
       description: A fire or run near the explained time, and what became of it.

@@ -29,13 +29,14 @@ from dkronpy.model.channel import KINDS, Channel
 from dkronpy.model.channel_secrets import SECRETS
 from dkronpy.model.document import Document, written_fields
 from dkronpy.model.job import Job, ScheduleEntry
+from dkronpy.model.moving import Counterpart
 
 ROOT = Path(__file__).parent.parent
 OPENAPI = ROOT / "openapi.yaml"
 CLIENT = ROOT / "dkronpy" / "client" / "shapes.py"
 BEGIN, END = "# Written by .ci/shapes.py: don't edit from here\n", "# to here.\n"
 
-COMPONENTS = (Blackout, ScheduleEntry)
+COMPONENTS = (Blackout, Counterpart, ScheduleEntry)
 """Records with a schema of their own."""
 UNUSED = {"$defs", "title", "propertyNames"}
 LIMITS = {"minLength", "maxLength", "pattern", "minimum", "maximum", "minItems", "maxItems", "maxProperties", "default"}

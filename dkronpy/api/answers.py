@@ -20,6 +20,7 @@ from dkronpy.catalog.writing import (
     NameTaken,
     Owned,
     RunsHere,
+    WrongSide,
 )
 from dkronpy.history.contract import HistoryError, HistoryFull, HistoryRejected
 from dkronpy.model.fields import SpecError
@@ -128,7 +129,7 @@ def problem(error: Exception) -> Problem:
             return Problem(400, str(error), error.errors)
         case JobNotFound() | PingNotFound():
             return Problem(404, str(error))
-        case HasDependents() | NameTaken() | Owned() | RunsHere() | IsExternal():
+        case HasDependents() | NameTaken() | Owned() | RunsHere() | IsExternal() | WrongSide():
             return Problem(409, str(error), [(error.field, str(error))])
         case EditConflict():
             return Problem(412, str(error))

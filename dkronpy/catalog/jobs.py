@@ -11,6 +11,7 @@ import msgspec
 from dkronpy.catalog.job_names import other_name, state_of
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.mirror import Mirror, Versioned
+from dkronpy.catalog.moves import check_edit
 from dkronpy.catalog.writing import (
     EditConflict,
     HasDependents,
@@ -110,6 +111,8 @@ class Jobs(Writer):
             job = make(old)
             if old is not None and is_owned(old, job.source, take):
                 raise Owned.job(old)
+            if old is not None:
+                check_edit(self._mirror, old, job)
             guards = [guard(keys.job(name), current)]
             if old is not None:
                 before = old.since
@@ -200,6 +203,7 @@ class Jobs(Writer):
             _check_expected(current, expect)
             if is_owned(current.value, source, take):
                 raise Owned.job(current.value)
+            check_edit(self._mirror, current.value, None)
             if dependents := self._mirror.dependents.get(name):
                 seen = ", ".join(sorted(filter(sees, dependents)))
                 hidden = "" if all(map(sees, dependents)) else "jobs that your roles don't show"

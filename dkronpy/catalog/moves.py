@@ -1,15 +1,20 @@
-"""Writes the records of jobs that move here from other schedulers."""
+"""Writes the records of jobs that move here from other schedulers, and the revisions that switch them."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
+from msgspec.structs import replace
+
+from dkronpy.catalog.keys import encode
 from dkronpy.catalog.mirror import Mirror
-from dkronpy.catalog.writing import JobError, JobNotFound, Writer
+from dkronpy.catalog.writing import JobNotFound, Owned, Writer, WrongSide, guard
 from dkronpy.model.activity import Action, ObjectKind
-from dkronpy.model.job import Job
-from dkronpy.model.moving import Counterpart, Move
-from dkronpy.store.contract import Put
+from dkronpy.model.dependency import ancestors
+from dkronpy.model.job import Edit, Job
+from dkronpy.model.moving import Counterpart, Move, Switch
+from dkronpy.planning.switching import revisions, waiting_revision
+from dkronpy.store.contract import Operation, Put
 
 
 def move_of(mirror: Mirror, name: str) -> Move | None:
@@ -25,24 +30,178 @@ def moving_jobs(mirror: Mirror) -> Iterator[tuple[Job, Move]]:
             yield mirror.jobs[name].value, move
 
 
+def roots_of(mirror: Mirror, job: Job) -> list[Job]:
+    """Return the job's ancestors that have no parents."""
+    return [above for above in ancestors_of(mirror, job) if not above.parents]
+
+
+def ancestors_of(mirror: Mirror, job: Job) -> list[Job]:
+    """Return the stored ancestors of a stored job."""
+    jobs = mirror.jobs
+    names = ancestors(job.name, lambda name: jobs[name].value.parents if name in jobs else ())
+    return [jobs[name].value for name in names if name in jobs]
+
+
+def check_edit(mirror: Mirror, old: Job, new: Job | None) -> None:
+    """Raise WrongSide if an edit, or a deletion, would let the job run on both sides or on none."""
+    if (move := move_of(mirror, old.name)) is None:
+        return
+    if old.waits and move.switch is not None:
+        raise _being_switched(old)
+    if new is not None and new.shadow != old.shadow:
+        if old.shadow:
+            text = f"{move.counterpart.scheduler} still runs job {old.name!r}: dkron take {old.name} stops it there"
+        else:
+            text = f"nobody would run job {old.name!r}: dkron give-back {old.name} returns it to its old scheduler"
+        raise WrongSide("shadow", f"{text}. To change only this side, run dkron compare --forget {old.name} first")
+
+
+def _being_switched(job: Job) -> WrongSide:
+    command = "take" if job.shadow else "give-back"
+    return WrongSide("", f"job {job.name!r} is being switched: dkron {command} {job.name} waits until that is done")
+
+
 class Moves(Writer):
     async def link(self, name: str, counterpart: Counterpart | None, *, by: str) -> None:
         """Set the job's counterpart, or forget it. With another one, the comparison begins anew. Raises JobError."""
 
         def make(_: Move | None) -> Move | None:
-            if name not in self._mirror.jobs:
-                raise JobNotFound(name)
-            old = move_of(self._mirror, name)
+            job, old = self._job(name), move_of(self._mirror, name)
             if old is not None and old.counterpart == counterpart:
                 return old
             if old is not None and old.switch is not None:
-                raise JobError("", f"job {name!r} is being switched: wait until that is done")
+                raise _being_switched(job)
             if counterpart is None:
                 return None
-            since = max(self._now(), self._mirror.jobs[name].value.created)
-            return Move(counterpart, since) if old is None else Move(counterpart, since, cut=old.cut)
+            return Move(counterpart, max(self._now(), job.created), cut=0 if old is None else old.cut)
 
         def audit(_old: Move | None, _new: Move | None) -> Put:
             return self._audit(by, Action.CHANGED, ObjectKind.JOB, name, detail="counterpart")
 
         await self._update(self._keys.move, name, make, audit)
+
+    # ---- What people ask for. These raise JobError.
+
+    async def ask(self, name: str, *, shadow: bool, by: str, by_hand: bool) -> None:
+        """Request that the job changes sides, unless it is there already. `by_hand` lets its fires wait at once, and
+        also takes a switch out of the leader's hands."""
+
+        def change(job: Job, move: Move) -> tuple[Sequence[Job], Move]:
+            if job.shadow == shadow:
+                if move.switch is not None:
+                    raise _being_switched(job)
+                return (), move
+            if job.source:
+                raise Owned.job(job)
+            switch = move.switch or Switch(self._now(), by)
+            if not by_hand:
+                return (), replace(move, switch=switch, failure="")
+            begun = () if job.waits else (waiting_revision(job, self._now()),)
+            return begun, replace(move, switch=replace(switch, by_hand=True, waiting=""), failure="")
+
+        await self._change(name, change, by)
+
+    async def end_by_hand(self, name: str, cut: int | None, *, by: str) -> None:
+        """End a switch where a person has cut it (ns), or without a cut call it off."""
+
+        def change(job: Job, move: Move) -> tuple[Sequence[Job], Move]:
+            switch = move.switch
+            if switch is None:
+                raise WrongSide("", f"job {name!r} is not being switched")
+            if not switch.by_hand and (job.waits or cut is not None):
+                raise WrongSide("", f"the leader is switching job {name!r}: take that over with --by-hand first")
+            if not job.waits:
+                return (), replace(move, switch=None)
+            if cut is not None and cut < job.since:
+                raise WrongSide("at", "is before the fires began to wait: leave it out, and backfill what did not run")
+            return self._ended(job, move, {} if cut is None else {"": cut})
+
+        await self._change(name, change, by)
+
+    # ---- What the leader does. `seen` is the job as it has seen it: if that has changed, nothing is written.
+
+    async def begin(self, seen: Job, nodes: Sequence[str]) -> None:
+        """Let the job's fires wait until these nodes have switched their old schedulers."""
+        await self._advance(
+            seen,
+            lambda job, move, switch: (
+                (waiting_revision(job, self._now()),),
+                replace(move, switch=replace(switch, nodes=tuple(nodes), waiting="")),
+            ),
+        )
+
+    async def note(self, seen: Job, waiting: str) -> None:
+        """Record why the switch is not done yet."""
+        await self._advance(seen, lambda _, move, switch: ((), replace(move, switch=replace(switch, waiting=waiting))))
+
+    async def finish(self, seen: Job, cuts: Mapping[str, int]) -> None:
+        """Move the job to the other side. `cuts` says where each node's old scheduler has cut (ns)."""
+        await self._advance(seen, lambda job, move, _: self._ended(job, move, cuts))
+
+    async def call_off(self, seen: Job, failure: str) -> None:
+        """Leave the job on its side, with the fires that have waited."""
+
+        def change(job: Job, move: Move, _: Switch) -> tuple[Sequence[Job], Move]:
+            return revisions(job, {}, self._now()) if job.waits else (), replace(move, switch=None, failure=failure)
+
+        await self._advance(seen, change)
+
+    async def follow(self, seen: Job, *, by: str) -> None:
+        """Move a dependent job to the other side, where its parents are."""
+        await self._change(
+            seen.name, lambda job, move: self._ended(job, move, {"": self._now()}) if job == seen else ((), move), by
+        )
+
+    async def _advance(self, seen: Job, change: Callable[[Job, Move, Switch], tuple[Sequence[Job], Move]]) -> None:
+        def unless_changed(job: Job, move: Move) -> tuple[Sequence[Job], Move]:
+            switch = move.switch
+            return ((), move) if job != seen or switch is None or switch.by_hand else change(job, move, switch)
+
+        await self._change(seen.name, unless_changed)
+
+    def _ended(self, job: Job, move: Move, cuts: Mapping[str, int]) -> tuple[Sequence[Job], Move]:
+        return revisions(job, cuts, self._now()), replace(move, switch=None, cut=max(cuts.values(), default=move.cut))
+
+    async def _change(self, name: str, change: Callable[[Job, Move], tuple[Sequence[Job], Move]], by: str = "") -> None:
+        """Write the revisions and the move that `change` returns, in one commit. The default of `by` is who has asked
+        for the switch."""
+        keys, mirror = self._keys, self._mirror
+        while True:
+            job, move = self._job(name), move_of(mirror, name)
+            if move is None:
+                raise WrongSide("", f"job {name!r} has no old scheduler: import it with --shadow, or edit its shadow")
+            edits, new = change(job, move)
+            if not edits and new == move:
+                if await self._confirm(keys.move(name), mirror.moves[name]):
+                    return
+                continue
+            who = by or ("" if move.switch is None else move.switch.by)
+            operations: list[Operation] = [Put(keys.move(name), encode(new))]
+            operations += [
+                Put(keys.edit(name, each.since), encode(Edit(each.since, who, each).storable)) for each in edits
+            ]
+            if edits:
+                operations.append(Put(keys.job(name), encode(edits[-1].storable)))
+            if act := _act(job, move, edits[-1] if edits else job, new):
+                operations.append(self._audit(who, act[0], ObjectKind.JOB, name, detail=act[1]))
+            guards = [guard(keys.job(name), mirror.jobs[name]), guard(keys.move(name), mirror.moves[name])]
+            if await self._commit(guards, operations) is not None:
+                return
+
+    def _job(self, name: str) -> Job:
+        if name not in self._mirror.jobs:
+            raise JobNotFound(name)
+        return self._mirror.jobs[name].value
+
+
+def _act(job: Job, move: Move, new_job: Job, new: Move) -> tuple[Action, str] | None:
+    """Return what the audit log says about a change."""
+    scheduler = move.counterpart.scheduler
+    if new_job.shadow != job.shadow:
+        return Action.SWITCHED, f"{'given back to' if new_job.shadow else 'taken from'} {scheduler}"
+    if new.switch is None:
+        return Action.SWITCHED, f"called off: {new.failure}" if new.failure else "called off"
+    if move.switch is None or new.switch.by_hand != move.switch.by_hand:
+        way = f"take it from {scheduler}" if job.shadow else f"give it back to {scheduler}"
+        return Action.SWITCHED, f"asked to {way}{' by hand' if new.switch.by_hand else ''}"
+    return None

@@ -52,6 +52,10 @@ class IsExternal(JobError):
         super().__init__("executor", f"job {name!r} has the executor external: it runs elsewhere, so start it there")
 
 
+class WrongSide(JobError):
+    """The job moves between schedulers, and this doesn't fit the side that it is on."""
+
+
 class ParentNotFound(JobError):
     """The named parent does not exist."""
 

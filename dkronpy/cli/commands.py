@@ -58,6 +58,8 @@ SECTIONS: Final = {
     },
     "data": {
         "import": "imports",
+        "take": "switches",
+        "give-back": "switches",
         "backup": "backup",
         "restore": "backup",
         "report": "report",

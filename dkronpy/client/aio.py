@@ -40,6 +40,7 @@ if TYPE_CHECKING:
         KeyReport,
         Link,
         Member,
+        Move,
         Notification,
         Notifier,
         Pause,
@@ -207,6 +208,27 @@ class AsyncClient:
     async def forget_counterpart(self, name: str) -> None:
         """Stop comparing a job with its old scheduler."""
         await self._ask("DELETE", f"{_job(name)}/counterpart")
+
+    async def moves(self) -> list[Move]:
+        """Return the jobs that have an old scheduler, and who runs them."""
+        return await self._ask("GET", "/v1/moves")
+
+    async def take_over(self, name: str, *, by_hand: bool = False) -> Move:
+        """Have a shadow stopped at its old scheduler and run here. Returns at once; `moves` shows the progress. With
+        `by_hand`, its fires only wait until `finish_switch`."""
+        return await self._ask("POST", f"{_job(name)}/take", body={"by_hand": by_hand})
+
+    async def give_back(self, name: str, *, by_hand: bool = False) -> Move:
+        """Have a job returned to its old scheduler, as `take_over` takes it."""
+        return await self._ask("POST", f"{_job(name)}/give-back", body={"by_hand": by_hand})
+
+    async def finish_switch(self, name: str, *, at: str | None = None) -> Move:
+        """End a switch by hand. `at` is when the job was stopped or started there; the default is now."""
+        return await self._ask("POST", f"{_job(name)}/switch", body={"at": at})
+
+    async def cancel_switch(self, name: str) -> Move:
+        """Call off a switch that has not begun, or one by hand."""
+        return await self._ask("DELETE", f"{_job(name)}/switch")
 
     async def graph(self, name: str | None = None) -> list[GraphJob]:
         """Return the jobs that have parents or dependents. With a name, return only that job and those connected with

@@ -636,6 +636,26 @@ class Member(TypedDict):
     """When and by whom it was drained; null if it is not drained."""
 
 
+class Move(TypedDict):
+    """A job that has a counterpart at its old scheduler."""
+
+    job_name: str
+    scheduler: str
+    """Values: `cron`, `systemd`, `kubernetes`, `dkron`, `dsari`."""
+    side: str
+    """Values: `there`, `taking`, `here`, `giving_back`."""
+    by_hand: bool
+    """Whether the switch waits for a person."""
+    fires_wait_since: str | None
+    """Since when its fires have been waiting for the end of the switch."""
+    waiting: str
+    """Why the switch is not done yet."""
+    failure: str
+    """Why the newest switch was called off."""
+    cut: str | None
+    """Where the newest switch has cut. One side has run the fires up to this time, the other runs the later ones."""
+
+
 class NearbyFire(TypedDict):
     """A fire or run near the explained time, and what became of it."""
 

@@ -44,6 +44,8 @@ class Action(StrEnum):
     """A host has reported a run elsewhere."""
     IMPORTED = "imported"
     """Finished runs of another system were added."""
+    SWITCHED = "switched"
+    """A job was taken from its old scheduler or given back, or that was requested or called off."""
     LEFT = "left"
     """A node was told to leave the cluster."""
     DRILLED = "drilled"
