@@ -14,7 +14,9 @@ import msgspec
 from dkronpy.agent.status import Faults
 from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.mirror import Mirror
+from dkronpy.model.job import Job
 from dkronpy.model.member import Member, MemberStatus
+from dkronpy.model.moving import Move
 from dkronpy.model.notification import OWNER, Alarm, Notification
 from dkronpy.model.records import Pause
 from dkronpy.model.standby import Pairing
@@ -152,6 +154,7 @@ LASTING: Final = 300.0
 """Seconds after which most faults become alarms. A node can restart in that time."""
 HISTORY_AWAY: Final = 120.0
 OUT_OF_TOUCH: Final = 60.0
+STUCK: Final = 120.0
 DEFERRED: Final = 900.0
 """Mail servers may defer the first message of a new sender for some minutes."""
 FREE_SHARE, FREE_BYTES = 0.05, 5 << 30
@@ -168,7 +171,9 @@ _UNHEARD: Final = (
     "after the repair."
 )
 
-OF_LEADER: Final = frozenset({"channel", "history", "node", "node-clock", "pause", "server", "standby", UNTAGGED})
+OF_LEADER: Final = frozenset(
+    {"channel", "history", "node", "node-clock", "pause", "server", "standby", "switch", UNTAGGED}
+)
 """The kinds of alarms that only the leader raises."""
 
 
@@ -265,6 +270,20 @@ def standby_faults(pairing: Pairing) -> dict[str, Fault]:
             "This standby lacks something that jobs need.", _sentences(pairing.missing), LASTING, live=True
         )
     return faults
+
+
+def switch_faults(moves: Iterable[tuple[Job, Move]]) -> dict[str, Fault]:
+    """Return a fault while the fires of jobs wait for the end of a switch."""
+    stuck = [
+        f"{job.name}: {'it waits for --done' if move.switch.by_hand else move.switch.waiting or 'no answer yet'}"
+        for job, move in moves
+        if job.waits and move.switch is not None
+    ]
+    if not stuck:
+        return {}
+    advice = "Their fires wait. If that can't be repaired, end the switch with --by-hand and --done."
+    details = f"{_sentences(stuck[:_NAMED])} {advice}"
+    return {"switch": Fault("Jobs are stuck between two schedulers.", details, STUCK, live=True)}
 
 
 def failing_channels(notifications: Iterable[Notification]) -> dict[str, Fault]:

@@ -25,11 +25,13 @@ from dkronpy.agent.watchdog.alarms import (
     overdue_fires,
     server_faults,
     standby_faults,
+    switch_faults,
 )
 from dkronpy.agent.watchdog.growth import GrowthWatcher, was_alone
 from dkronpy.agent.watchdog.standstill import Standstill, StandstillReporter
 from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.mirror import Mirror, Versioned
+from dkronpy.catalog.moves import moving_jobs
 from dkronpy.config import Settings
 from dkronpy.history.contract import History, HistoryError, Query
 from dkronpy.leader.notifier import Send
@@ -337,6 +339,7 @@ class Watchdog:
         )
         if mirror.pairing is not None:
             faults |= standby_faults(mirror.pairing.value)
+        faults |= switch_faults(moving_jobs(mirror))
         faults |= failing_channels(notification.value for notification in mirror.notifications.values())
         faults |= self._growth.faults()
         recently = time.monotonic() - CALLED

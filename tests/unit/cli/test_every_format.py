@@ -44,6 +44,8 @@ OTHERS = {
     "dkron job create": "test_create.py",
     "dkron job edit": "test_edit.py",
     "dkron job take": "test_commands.py",
+    "dkron take": "test_switches.py",
+    "dkron give-back": "test_switches.py",
     "dkron drill": "test_drill.py",
     "dkron leave": "test_commands.py",
     "dkron apply": "as dkron job apply: test_apply.py",

@@ -1,0 +1,100 @@
+"""Each fire runs on one side, wherever a switch cuts and whenever the leader dies."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+import pytest
+
+from dkronpy.model.execution import Reason, State
+from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Edit, Job, JobState
+from dkronpy.planning import switching
+from tests.simulation.world import SECOND, World
+
+
+class Moving(World):
+    """A job `a` that fires each second on every node. Each node also has an old scheduler, which runs it at first."""
+
+    def __init__(self, seed: int, nodes: int = 1, **fields) -> None:
+        super().__init__(seed, nodes=nodes)
+        self.now += 123_456_789
+        self.lag, self.duration, self.fail_rate = 2 * SECOND, 0, 0
+        self.old = dict.fromkeys(self.nodes, True)
+        self.ran_there = Counter()
+        self.take_lead()
+        self.first = self.put(Job("a", schedule="* * * * * *", executor="shell", shadow=True, **fields)).since
+
+    def wait(self, seconds: int) -> None:
+        for _ in range(seconds):
+            self.ran_there.update((self.now // SECOND + 1, node) for node, active in self.old.items() if active)
+            self.advance(SECOND)
+            if self.board is None and self.rng.random() < 0.5:
+                self.take_lead()
+
+    def write(self, *revisions: Job) -> None:
+        """Write revisions in one commit, which the leader sees as a whole."""
+        edits = [Edit(job.since, job=job) for job in revisions]
+        self.store.jobs["a"] = revisions[-1]
+        self.store.edits["a"] += edits
+        self._watched(lambda board: board.inbox.edits.extend(("a", edit) for edit in edits))
+
+    def switch(self, *, outage: int, called_off: bool = False) -> None:
+        job = switching.waiting_revision(self.store.jobs["a"], self.now)
+        self.write(job)
+        while (since := switching.waiting_since(job, self.store.states.get("a", JobState()))) is None:
+            self.wait(1)
+        cuts = {}
+        for node in () if called_off else self.old:
+            self.wait(self.rng.randrange(3))
+            self.old[node], cuts[node] = not job.shadow, max(self.now, since)
+        if outage:
+            self.crash()
+            self.ran_there.update(
+                (self.now // SECOND + second + 1, node)
+                for second in range(outage)
+                for node in self.old
+                if self.old[node]
+            )
+            self.now += outage * SECOND
+        self.wait(1)
+        self.write(*switching.revisions(job, cuts, self.now))
+
+    def check(self) -> None:
+        end = self.now // SECOND
+        self.faults = False
+        self.take_lead()
+        self.wait(60)
+        here = Counter((key[1] // SECOND, node.name) for node in self.nodes.values() for key in node.starts)
+        ran = here + self.ran_there
+        due = [(second, node) for second in range(self.first // SECOND + 1, end + 1) for node in self.nodes]
+        assert {fire: ran[fire] for fire in due if ran[fire] != 1} == {}
+
+
+@pytest.mark.parametrize("seed", range(30))
+def test_no_fire_is_missed_or_runs_twice(seed: int) -> None:
+    world = Moving(seed, nodes=1 + seed % 3)
+    for _ in range(4):
+        world.wait(world.rng.randrange(1, 8))
+        world.switch(outage=world.rng.choice([0, 0, 5, 70]), called_off=world.rng.random() < 0.2)
+    world.check()
+
+
+@pytest.mark.parametrize("concurrency", list(Concurrency))
+def test_fires_that_have_waited_run_whatever_the_policies(concurrency: Concurrency) -> None:
+    world = Moving(1, concurrency=concurrency, catchup=Catchup(SECOND, CatchupPolicy.NONE))
+    world.faults, world.lag = False, 0
+    world.wait(3)
+    world.switch(outage=1)
+    world.check()
+
+
+def test_a_shadow_records_where_it_would_have_run() -> None:
+    world = Moving(2, nodes=2)
+    world.faults = False
+    world.wait(5)
+    records = list(world.history.values())
+    assert len(records) == 5
+    assert {(each.state, each.reason, each.error) for each in records} == {
+        (State.SKIPPED, Reason.SHADOW, "it would have run on n1, n2")
+    }
+    assert not any(node.starts for node in world.nodes.values())
