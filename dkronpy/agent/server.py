@@ -14,6 +14,7 @@ from aiohttp import web
 from dkronpy.agent import drill
 from dkronpy.agent.activity_log import ActivityLog
 from dkronpy.agent.candidacy import Candidacy
+from dkronpy.agent.moving import Mover
 from dkronpy.agent.startup import StartError
 from dkronpy.agent.status import Faults, log_cluster
 from dkronpy.agent.stores import make_history, make_store, store_key, unopened
@@ -143,6 +144,7 @@ class Server:
             catalog.requests,
             self._cluster_time,
         )
+        self._mover = Mover()
         self._failure_log = FailureLog()
         self._rng = random.Random()
         self._term: LeaderTerm | None = None
@@ -276,7 +278,9 @@ class Server:
             compare_clock=self._check_clock,
             find_role=self._liaison.find_role,
         )
-        self._term = LeaderTerm(resources, epoch, self._node, self._dialer, self._rpc_keys, self._changed)
+        self._term = LeaderTerm(
+            resources, epoch, self._node, self._dialer, self._rpc_keys, self._changed, self._mover.lead
+        )
         return self._term
 
     def _copy_counters(self, job: str, state: JobState) -> None:

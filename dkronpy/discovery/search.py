@@ -8,22 +8,16 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-import signal
-import sys
-from contextlib import suppress
 from importlib import import_module
-from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 import msgspec
 
 from dkronpy.discovery.providers import PROVIDERS, DiscoveryError, Endpoint, Lookup
 from dkronpy.logs import FirstFailure
+from dkronpy.runner.child import child
 
 log = logging.getLogger(__name__)
-
-_ROOT: Final = Path(__file__).parents[2]
-"""Makes Python find this release."""
 
 
 class Inquiry(msgspec.Struct, frozen=True):
@@ -62,23 +56,12 @@ class ProviderSearch:
 async def _ask(lookup: Lookup) -> list[Endpoint]:
     """Raises DiscoveryError and OSError."""
     inquiry = msgspec.msgpack.encode(Inquiry(lookup, os.getcwd()))
-    process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-m", "dkronpy.discovery"),
-        stdin=asyncio.subprocess.PIPE,
-        stdout=asyncio.subprocess.PIPE,
-        stderr=asyncio.subprocess.PIPE,
-        cwd=_ROOT,
-        start_new_session=True,
-    )
-    try:
-        async with asyncio.timeout(lookup.time_limit):
-            answer, complaint = await process.communicate(inquiry)
-    except TimeoutError:
-        raise DiscoveryError(f"no answer within {lookup.time_limit:g} s: check the network and any proxy") from None
-    finally:
-        with suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGKILL)  # also a program that it has asked for credentials
-        await process.wait()
+    async with child("dkronpy.discovery", stderr=asyncio.subprocess.PIPE) as process:
+        try:
+            async with asyncio.timeout(lookup.time_limit):
+                answer, complaint = await process.communicate(inquiry)
+        except TimeoutError:
+            raise DiscoveryError(f"no answer within {lookup.time_limit:g} s: check the network and any proxy") from None
     if process.returncode:
         last = complaint.decode(errors="replace").strip().rpartition("\n")[2]
         raise DiscoveryError(last or f"its process ended with exit code {process.returncode}")

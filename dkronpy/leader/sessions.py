@@ -12,9 +12,11 @@ import msgspec
 from dkronpy.catalog.secrets import Unusable
 from dkronpy.election.clocks import measure
 from dkronpy.leader.history_writer import HistoryWriter, Stored
+from dkronpy.leader.questions import OpenQuestions
 from dkronpy.model.member import Member
 from dkronpy.model.options import Description
 from dkronpy.model.order import (
+    AnswerPart,
     Attach,
     Ended,
     ExecutionStatus,
@@ -23,6 +25,7 @@ from dkronpy.model.order import (
     Kill,
     LeaseGrant,
     LeaseRequest,
+    NoAnswer,
     Order,
     Orders,
     OutputPart,
@@ -163,6 +166,7 @@ class Sessions:
         """The executors that packages on each of these nodes have."""
         self.unconfirmed: dict[Key, float] = {}
         """Orders that the node has not confirmed, oldest first, with the time (on the loop's clock) they were sent."""
+        self.questions = OpenQuestions()
         self._leader = epoch.node
         self._inbox = inbox
         self._history = history
@@ -200,6 +204,7 @@ class Sessions:
         self.spools.pop(node, None)
         self.offers.pop(node, None)
         self._ungranted.pop(node, None)
+        self.questions.end(node)
         for key in [key for key in self.unconfirmed if key[3] == node]:
             del self.unconfirmed[key]
 
@@ -241,6 +246,10 @@ class Sessions:
                 self.offers[session.node] = message.executors
                 (self._take_secrets.add if message.takes_secrets else self._take_secrets.discard)(session.node)
                 self._inbox.inventories.append((session.node, message))
+                self.questions.begin(session.node, message, session.send)
+            case AnswerPart() | NoAnswer():
+                self.questions.receive(session.node, message)
+                return
             case LeaseRequest(at):
                 self._ungranted[session.node] = at
                 self._grant(session)

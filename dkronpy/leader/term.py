@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable, Coroutine
+from typing import Any
 
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.election.clocks import Jumps, apart
@@ -12,6 +14,7 @@ from dkronpy.leader.clock_correction import ClockCorrection
 from dkronpy.leader.commit import Resources
 from dkronpy.leader.connections import keep_local_session, keep_session
 from dkronpy.leader.leader import Leader, mirror_reaches
+from dkronpy.leader.questions import OpenQuestions
 from dkronpy.leader.sessions import NodeClocks, Sessions
 from dkronpy.leader.standby import switch
 from dkronpy.model.records import Epoch
@@ -22,7 +25,8 @@ from dkronpy.tasks import needed
 
 
 class LeaderTerm:
-    """One term of this server as the leader. `members_changed` is set whenever the members may have changed."""
+    """One term of this server as the leader. `members_changed` is set whenever the members may have changed.
+    `move_jobs` runs beside each leader until it is cancelled."""
 
     def __init__(
         self,
@@ -32,6 +36,7 @@ class LeaderTerm:
         dialer: Dialer,
         keys: Keys,
         members_changed: asyncio.Event,
+        move_jobs: Callable[[Resources, Versioned[Epoch], OpenQuestions], Coroutine[Any, Any, None]],
     ) -> None:
         self.leader: Leader | None = None
         """None until the board is loaded."""
@@ -42,6 +47,7 @@ class LeaderTerm:
         self._dialer = dialer
         self._keys = keys
         self._members_changed = members_changed
+        self._move_jobs = move_jobs
         self._correction = ClockCorrection(resources, epoch)
         self._stopping = False
 
@@ -69,7 +75,10 @@ class LeaderTerm:
                     leader.stop()
                 async with asyncio.TaskGroup() as group:
                     sessions = needed(group, self._keep_sessions(leader.sessions), "the sessions with the nodes")
+                    moves = self._move_jobs(self._resources, self._epoch, leader.sessions.questions)
+                    moving = needed(group, moves, "moving jobs")
                     await leader.run()
+                    moving.cancel()
                     sessions.cancel()
                 if self._stopping:
                     return

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TypeAlias
 
 import msgspec
@@ -171,6 +172,8 @@ class Inventory(msgspec.Struct, frozen=True, tag="inventory", array_like=True):
     """Whether the node can give secrets to executions. Before 0.2.0 it can't."""
     executors: tuple[Description, ...] = ()
     """The executors of packages that are installed there."""
+    takes_questions: bool = False
+    """Whether the node can read a `QuestionPart`. Up to 0.2.0 it can't."""
 
 
 class Rejected(msgspec.Struct, frozen=True, tag="refused", array_like=True):
@@ -191,5 +194,44 @@ class OutputPart(msgspec.Struct, frozen=True, tag="output", array_like=True):
     data: bytes
 
 
-ToNode: TypeAlias = Attach | LeaseGrant | Orders | Kill | ResultsStored | OutputStored
-ToLeader: TypeAlias = Inventory | LeaseRequest | Rejected | Started | OutputPart | Ended
+# ---- Questions about the old schedulers on a node's machine (`model/moving.py`), as JSON in parts.
+
+ANSWERING = 60.0
+"""Seconds after which a node gives up a question."""
+PIECE = 256_000
+"""Bytes of a question or an answer in one message."""
+
+
+class QuestionPart(msgspec.Struct, frozen=True, tag="question", array_like=True):
+    """Answer this question after its `last` part. One that `changes` something needs a start lease."""
+
+    number: int
+    data: bytes
+    last: bool
+    changes: bool
+
+
+class AnswerPart(msgspec.Struct, frozen=True, tag="answer", array_like=True):
+    """Part of the answer to the question with this number."""
+
+    number: int
+    data: bytes
+    last: bool
+
+
+class NoAnswer(msgspec.Struct, frozen=True, tag="no-answer", array_like=True):
+    """The node has given up a question. With `refused`, its settings forbid it, and it has done nothing."""
+
+    number: int
+    reason: str
+    refused: bool = False
+
+
+def pieces(data: bytes) -> Iterator[tuple[bytes, bool]]:
+    """Yield the parts of a question or an answer, and whether each is the last."""
+    for start in range(0, len(data) or 1, PIECE):
+        yield data[start : start + PIECE], start + PIECE >= len(data)
+
+
+ToNode: TypeAlias = Attach | LeaseGrant | Orders | Kill | ResultsStored | OutputStored | QuestionPart
+ToLeader: TypeAlias = Inventory | LeaseRequest | Rejected | Started | OutputPart | Ended | AnswerPart | NoAnswer

@@ -127,6 +127,16 @@ def refused_executor(executor: str, limits: Limits) -> str:
     return f"allow-su or allow-commands restrict it, so allow-executors must name {executor}"
 
 
+def refused_questions(limits: Limits) -> str:
+    """Return why the limits forbid questions about old schedulers; "" if they don't. Looks up users.
+
+    The answers come from files and programs that a server names. So it may only ask if it could as well run any command
+    as the agent's user."""
+    if limits.commands is not None:
+        return "allow-commands limits what may run"
+    return refusal(Order("", 0, 1, "", "shell", {"command": "true"}), limits)
+
+
 def _refused_user(config: ShellConfig, allowed: Sequence[str]) -> str:
     own = os.geteuid()
     user = config.user or str(own)

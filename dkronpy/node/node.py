@@ -38,12 +38,14 @@ from dkronpy.model.order import (
     Orders,
     OutputPart,
     OutputStored,
+    QuestionPart,
     Rejected,
     ResultsStored,
     Started,
     ToLeader,
     ToNode,
 )
+from dkronpy.node.answering import Answering
 from dkronpy.node.execution_report import ExecutionReport, without_tail
 from dkronpy.node.limits import Limits, refusal
 from dkronpy.node.runner_client import RunnerClient
@@ -133,6 +135,7 @@ class Node:
         self.fault: str | None = None
         """Why this node can't run jobs at the moment."""
         self._executors: tuple[Description, ...] = ()
+        self._answering = Answering(self._send, limits, self._has_lease)
 
     @property
     def spool(self) -> str:
@@ -209,6 +212,7 @@ class Node:
 
     async def close(self) -> None:
         """Send the last acknowledgements and disconnect. The runner ends once it has no executions left."""
+        await self._answering.close()
         if self._runner is not None:
             if self._acks:
                 with suppress(ConnectionError, TimeoutError):  # the next agent acknowledges them again
@@ -252,6 +256,7 @@ class Node:
         self._lease_end = 0
         while not self._orders.empty():
             self._orders.get_nowait()
+        self._answering.drop()
         if on_end is not None:
             on_end()
 
@@ -266,7 +271,7 @@ class Node:
         self._unreported = {key: None for key, execution in self._executions.items() if execution.ended is not None}
         self._report_results()  # not in the inventory, because there may be thousands
         statuses = tuple(execution.status(key) for key, execution in self._executions.items())
-        self._send(Inventory(self.spool, statuses, takes_secrets=True, executors=self._executors))
+        self._send(Inventory(self.spool, statuses, takes_secrets=True, executors=self._executors, takes_questions=True))
         for key, execution in list(self._executions.items()):
             self._send_output(key, execution)
 
@@ -288,6 +293,9 @@ class Node:
         """Send a message to the leader. It is lost if there is no session."""
         if self._send_to_leader is not None:
             self._send_to_leader(message)
+
+    def _has_lease(self) -> bool:
+        return self._send_to_leader is not None and self._monotonic() <= self._lease_end
 
     def _request_lease(self) -> None:
         self._send(LeaseRequest(self._monotonic()))
@@ -322,6 +330,8 @@ class Node:
                         execution.result_stored = True
                         self._acknowledge(key, execution)
                 self._report_results()
+            case QuestionPart():
+                self._answering.receive(message)
             case Attach():
                 raise ValueError("call attach() to start a session")
 
@@ -336,7 +346,7 @@ class Node:
                 orders = await self._allowed(orders, limits)
                 if not orders:
                     continue
-            if self._send_to_leader is None or self._monotonic() > self._lease_end:
+            if not self._has_lease():
                 log.warning("can't start %d orders: the start lease has expired", len(orders))
                 for order in orders:
                     self._send(Rejected(order.key, "the start lease has expired", again=True))

@@ -1,0 +1,43 @@
+"""`python -m dkronpy.moving` with a driver that does what each counterpart's name says."""
+
+from __future__ import annotations
+
+import subprocess
+from collections.abc import Sequence
+from pathlib import Path
+
+from dkronpy.model.moving import Observation, OldRun, Subject, Switched
+from dkronpy.moving import __main__, answers
+from dkronpy.moving.schedulers.contract import Driver
+
+
+class ScriptedDriver(Driver):
+    """`crash` raises an error, `hang` starts a program that writes its id to the file `place` and never ends, and a
+    number is that of the runs."""
+
+    def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
+        return [Observation(each.job.name, each.since, 10**18, _runs(each)) for each in subjects]
+
+    def read(self, data: bytes, subjects: Sequence[Subject], timezone: str) -> list[Observation]:
+        raise NotImplementedError
+
+    def check(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
+        return [Switched(each.job.name, absent=active) for each in subjects]
+
+    def switch(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
+        return [Switched(each.job.name, cut=len(_runs(each)) + active) for each in subjects]
+
+
+def _runs(subject: Subject) -> tuple[OldRun, ...]:
+    name = subject.counterpart.name
+    if name == "crash":
+        raise RuntimeError("a bug")
+    if name == "hang":
+        place = Path(subject.counterpart.place)
+        subprocess.run(["sh", "-c", 'echo $$ > "$0.new"; mv "$0.new" "$0"; exec sleep 600', place], check=True)
+    return tuple(OldRun(subject.since + 1 + index, output="x" * 2000) for index in range(int(name)))
+
+
+if __name__ == "__main__":
+    answers.driver_of = lambda _: ScriptedDriver()
+    __main__.main()
