@@ -11,6 +11,7 @@ from dkronpy.leader.commit import Resources
 from dkronpy.leader.questions import OpenQuestions
 from dkronpy.model.records import Epoch
 from dkronpy.moving.asking import Ask, Asker
+from dkronpy.moving.switcher import Switcher
 from dkronpy.tasks import needed
 
 
@@ -30,5 +31,5 @@ class Mover:
         self, resources: Resources, epoch: Versioned[Epoch], ask: Ask
     ) -> list[Callable[[], Coroutine[Any, Any, object]]]:
         """Return the tasks, each of which runs until it is cancelled."""
-        del resources, epoch, ask
-        return []
+        del epoch
+        return [Switcher(resources.catalog, ask, resources.members).run]

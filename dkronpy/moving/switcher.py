@@ -37,17 +37,14 @@ class _Batch(NamedTuple):
 
 
 class Switcher:
-    """Carries out the switches that people have asked for. `leading` says whether this server leads."""
+    """Carries out the switches that people have asked for."""
 
-    def __init__(
-        self, catalog: Catalog, ask: Ask, members: Callable[[], Sequence[Member]], leading: Callable[[], bool]
-    ) -> None:
+    def __init__(self, catalog: Catalog, ask: Ask, members: Callable[[], Sequence[Member]]) -> None:
         self._moves = catalog.moves
         self._mirror = catalog.mirror
         self._now = catalog.now
         self._ask = ask
         self._members = members
-        self._leading = leading
         self._changed = asyncio.Event()
         self._busy: set[str] = set()
         """The jobs whose old schedulers are being asked."""
@@ -61,7 +58,7 @@ class Switcher:
                     self._changed.clear()
                     if not any(move.switch or self._astray(job) for job, move in moving_jobs(self._mirror)):
                         await self._changed.wait()
-                    elif self._leading() and not self._mirror.dormant:
+                    else:
                         for batch, subjects in (await self._prepare()).items():
                             self._busy.update(subject.job.name for subject in subjects)
                             group.create_task(self._carry_out(batch, subjects))

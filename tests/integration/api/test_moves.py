@@ -76,7 +76,7 @@ async def stage(node: ApiNode, api: TestClient, monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(switcher, "TICK", 0.002)
     monkeypatch.setattr(switcher, "AGAIN", 0.002)
     stage = Stage(node, api)
-    running = asyncio.create_task(Switcher(node.catalog, stage.ask, node.cluster.members, node.cluster.leading).run())
+    running = asyncio.create_task(Switcher(node.catalog, stage.ask, node.cluster.members).run())
     yield stage
     assert running.cancel(), running.exception()
     await asyncio.wait([running])
