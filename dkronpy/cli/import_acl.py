@@ -25,7 +25,7 @@ GET /v1/acl/policies/NAME. A directory stands for its JSON and YAML files.
 A policy becomes one role, or one for each level that it gives to some jobs.
 What a role can't allow without allowing more is left out, and named. Reads and
 checks everything before it writes anything. Keeps existing roles that differ,
-unless --replace is given. Tokens can't be imported. See docs/migration.md."""
+unless --replace is given. Tokens can't be imported. See docs/imports.md."""
 _COLUMNS: Final = ("policy", "name", "action", "level", "jobs")
 Row = dict[str, Any]
 

@@ -30,7 +30,7 @@ MORE: Final = """\
 Reads and checks everything before it writes anything. For each job, reports
 what works differently here, what is not imported, and the next fires at
 the source and here. Keeps existing jobs that differ, unless --replace is given.
-Importing again is safe. See docs/migration.md."""
+Importing again is safe. See docs/imports.md."""
 
 
 def import_jobs(
