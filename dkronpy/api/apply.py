@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass
 from operator import attrgetter
-from typing import Any, Final, Literal
+from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
 from aiohttp import web
@@ -110,9 +110,14 @@ class ApplyRoutes:
             raise forbidden(Need.EDIT)
         need = Need.VIEW if wanted.dry_run else Need.EDIT
         secrets = self._context.usable_secrets(request, need)
-        plans, parts = await self._planned(wanted, self._context.visibility(request), secrets)
-        # Large calendars take a while to read.
-        exclusions = await asyncio.to_thread(self._exclusions, wanted.calendars) if wanted.dry_run else None
+        visibility = self._context.visibility(request)
+        calendars = self._context.calendars.keys() | wanted.calendars.keys()
+        channels = self._mirror.channels.keys() | {*wanted.channels}
+        checked, parts = await checked_jobs(self._context, visibility, wanted.jobs, calendars, channels, secrets)
+        plans = {
+            name: self._plan(*each, visibility.access) async for name, each in unhurried(checked.items(), _AT_ONCE)
+        }
+        exclusions = await with_calendars(self._context, wanted.calendars) if wanted.dry_run else None
         response = web.StreamResponse(headers={"Content-Type": "application/json; charset=utf-8"})
         await response.prepare(request)
         before, failure = b"[", ""
@@ -127,39 +132,6 @@ class ApplyRoutes:
         await response.write(b"]" if parts else b"[]")
         return response
 
-    async def _planned(
-        self, wanted: ApplyRequest, visibility: Visibility, secrets: Set[str]
-    ) -> tuple[dict[str, _Plan], list[list[str]]]:
-        """Return what to do with each job, and the names in the order of `batches`. Raises SpecError."""
-        calendars = self._context.calendars.keys() | wanted.calendars.keys()
-        channels = self._mirror.channels.keys() | {*wanted.channels}
-        now = self._now()
-        plans: dict[str, _Plan] = {}
-        places: dict[str, int] = {}
-        errors: list[tuple[str, str]] = []
-        async for index, data in unhurried(enumerate(wanted.jobs), _AT_ONCE):
-            name = name_in(data) or ""
-            if name and name in places:
-                errors.append((f"jobs.{index}.name", f"{name!r} is also the name of jobs.{places[name]}: keep one"))
-                continue
-            places[name] = index
-            stored = visibility.jobs.get(name)
-            try:
-                job, warnings = _checked(data, stored, now, calendars, channels, secrets)
-                plans[name] = self._plan(job, stored, warnings, visibility.access)
-            except SpecError as error:
-                errors += [(f"jobs.{index}.{field}".rstrip("."), message) for field, message in error.errors]
-            if len(errors) >= MAX_ERRORS:
-                raise SpecError([*errors[:MAX_ERRORS], ("", f"these are the first {MAX_ERRORS} problems")])
-        jobs = {name: plan.job for name, plan in plans.items()}
-        try:
-            parts = batches(jobs, self._mirror, lambda name: f"jobs.{places[name]}", places, visibility.sees_parent)
-        except SpecError as error:
-            raise SpecError(errors + error.errors) from None
-        if errors:
-            raise SpecError(errors)
-        return plans, parts
-
     def _plan(self, job: Job, current: Versioned[Job] | None, warnings: list[FieldError], access: Access) -> _Plan:
         """Return what to do with a job. `current` is the stored job, if the caller may see it. A caller who may write
         no jobs at all learns what the change would do for somebody who may."""
@@ -170,19 +142,6 @@ class ApplyRoutes:
             if errors:
                 action, why = "refused", str(SpecError([*errors]))
         return _Plan(job, current, warnings, action, why)
-
-    def _exclusions(self, calendars: Mapping[str, Any]) -> Exclusions:
-        """Return what the stored calendars exclude, and those that the client will write. Raises SpecError."""
-        records = dict(self._context.exclusions.records)
-        for name, data in calendars.items():
-            try:
-                calendar = prepared(validated(Calendar, with_offsets(data)), self._now())
-            except ScheduleError as error:
-                raise SpecError([(f"calendars.{name}.{error.field}", str(error))]) from None
-            except SpecError as error:
-                raise SpecError([(f"calendars.{name}.{field}", message) for field, message in error.errors]) from None
-            records[name] = CalendarRecord((CalendarRevision(0, calendar=calendar),))
-        return Exclusions(records)
 
     async def _write(self, plans: Sequence[_Plan], who: str, failure: str) -> str:
         """Write the jobs that differ, unless an earlier write failed because the store is unavailable. Return why it is
@@ -225,8 +184,77 @@ class ApplyRoutes:
         return AppliedShape("job", name, plan.action, changes, fires, plan.problem or UNSET, plan.warnings or UNSET)
 
 
+class RequestedJob(NamedTuple):
+    """A job of a request, the stored job of that name if the caller may see it, and warnings."""
+
+    job: Job
+    stored: Versioned[Job] | None
+    warnings: list[FieldError]
+
+
+async def checked_jobs(
+    context: Context,
+    visibility: Visibility,
+    given: Sequence[object],
+    calendars: Set[str],
+    channels: Set[str] | None = None,
+    secrets: Set[str] | None = None,
+) -> tuple[dict[str, RequestedJob], list[list[str]]]:
+    """Return the `jobs` of a request by name, and the names in the order of `batches`. The jobs may only name these
+    `calendars`, `channels` and `secrets`; None stands for any. Raises SpecError."""
+    now = context.services.now()
+    checked: dict[str, RequestedJob] = {}
+    places: dict[str, int] = {}
+    errors: list[tuple[str, str]] = []
+    async for index, data in unhurried(enumerate(given), _AT_ONCE):
+        name = name_in(data) or ""
+        if name and name in places:
+            errors.append((f"jobs.{index}.name", f"{name!r} is also the name of jobs.{places[name]}: keep one"))
+            continue
+        places[name] = index
+        stored = visibility.jobs.get(name)
+        try:
+            job, warnings = _checked(data, stored, now, calendars, channels, secrets)
+            checked[name] = RequestedJob(job, stored, warnings)
+        except SpecError as error:
+            errors += [(f"jobs.{index}.{field}".rstrip("."), message) for field, message in error.errors]
+        if len(errors) >= MAX_ERRORS:
+            raise SpecError([*errors[:MAX_ERRORS], ("", f"these are the first {MAX_ERRORS} problems")])
+    jobs = {name: each.job for name, each in checked.items()}
+    try:
+        parts = batches(
+            jobs, context.services.mirror, lambda name: f"jobs.{places[name]}", places, visibility.sees_parent
+        )
+    except SpecError as error:
+        raise SpecError(errors + error.errors) from None
+    if errors:
+        raise SpecError(errors)
+    return checked, parts
+
+
+async def with_calendars(context: Context, calendars: Mapping[str, Any]) -> Exclusions:
+    """Return what would be excluded after these `calendars` of a request are written. Raises SpecError."""
+    records = dict(context.exclusions.records)
+    for name, data in calendars.items():
+        try:
+            calendar = validated(Calendar, with_offsets(data))
+            calendar = await asyncio.to_thread(prepared, calendar, context.services.now())  # large ones take a while
+        except ScheduleError as error:
+            raise SpecError([(f"calendars.{name}.{error.field}", str(error))]) from None
+        except SpecError as error:
+            raise SpecError([(f"calendars.{name}.{field}", message) for field, message in error.errors]) from None
+        if name not in records or records[name].calendar != calendar:
+            records[name] = CalendarRecord((CalendarRevision(0, calendar=calendar),))
+    return Exclusions(records)
+
+
 def _checked(
-    data: object, stored: Versioned[Job] | None, now: int, calendars: Set[str], channels: Set[str], secrets: Set[str]
+    data: object,
+    stored: Versioned[Job] | None,
+    now: int,
+    calendars: Set[str],
+    channels: Set[str] | None,
+    secrets: Set[str] | None,
 ) -> tuple[Job, list[FieldError]]:
     """Return the job that a decoded object describes, and warnings. Raises SpecError with every problem, including
     unknown fields.

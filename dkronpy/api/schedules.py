@@ -32,7 +32,8 @@ from dkronpy.model.member import split_count
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND, format_duration
 from dkronpy.planning.exclusions import Exclusions, early_fires
-from dkronpy.planning.fires import compiled, count_fires
+from dkronpy.planning.fires import compiled
+from dkronpy.planning.minutes import MINUTE, bursts
 from dkronpy.schedule import Schedule, describe_fire
 from dkronpy.schedule.description import describe
 from dkronpy.schedule.mistakes import schedule_mistakes
@@ -225,7 +226,6 @@ class NextFires:
 MAX_MINUTES: Final = 1440
 MAX_JOBS: Final = 1000
 """The most jobs that are named."""
-_MINUTE: Final = 60 * SECOND
 _TURN: Final = 0.01
 """How many seconds to work before other tasks get a turn."""
 
@@ -264,12 +264,12 @@ class HeatmapRoutes:
         minutes = integer(request, "minutes", 60, least=1, most=MAX_MINUTES)
         now = self._context.services.now()
         start = time_in(request, "start", None) or now
-        start -= start % _MINUTE
+        start -= start % MINUTE
         heat = HeatmapShape(rfc3339(start), minutes, [0] * minutes, {})
         loads: list[JobLoadShape] = []
         turn = time.monotonic() + _TURN
         for stored in self._context.jobs(request):
-            load = self._add(heat, stored.value, start, start + minutes * _MINUTE)
+            load = self._add(heat, stored.value, start, start + minutes * MINUTE)
             if load is not None:
                 loads.append(load)
             if time.monotonic() > turn:
@@ -292,20 +292,14 @@ class HeatmapRoutes:
             if name not in heat.tags:
                 heat.tags[name] = [0] * heat.minutes
             rows.append(heat.tags[name])
-        first = fire = self._next(job, schedule, start - 1)
-        total = 0
-        while fire is not None and fire < end:
-            minute = (fire - start) // _MINUTE
-            until = start + (minute + 1) * _MINUTE - 1
-            count = count_fires(job, schedule, fire - 1, until)
+        first, total = None, 0
+        for fire, count in bursts(job, schedule, self._context.exclusions, start, end):
+            if count and first is None:
+                first = fire
             total += count
             for row in rows:
-                row[minute] += count
-            fire = self._next(job, schedule, until)
-        return JobLoadShape(job.name, names, total, rfc3339(first)) if total and first is not None else None
-
-    def _next(self, job: Job, schedule: Schedule, after: int) -> int | None:
-        return self._context.exclusions.next_fire(job, schedule, after)
+                row[(fire - start) // MINUTE] += count
+        return None if first is None else JobLoadShape(job.name, names, total, rfc3339(first))
 
 
 # ---- GET /v1/zones: the time zones of the jobs, for lists of runs and fires of many jobs.
