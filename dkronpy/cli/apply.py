@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from dkronpy.cli.apply_kinds import Plan
     from dkronpy.cli.context import Context
     from dkronpy.cli.parser import Subcommands
-    from dkronpy.client import Applied
+    from dkronpy.client import Applied, WhatIf
     from dkronpy.files.documents import Document
 
 _MORE = """\
@@ -60,20 +60,19 @@ def _add(commands: Subcommands, name: str, about: str) -> None:
         examples=[f"{name} jobs.yml --dry-run", f"dkron job show backup --format yaml | sed 's/30 2/30 3/' | {name} -"],
     )
     command.add_argument("files", metavar="FILE", nargs="+")
-    command.add_argument("--dry-run", action="store_true", help="only show what would change, including the next fires")
+    command.add_argument(
+        "--dry-run", action="store_true", help="only show what would change, also in the next month's runs"
+    )
 
 
 def apply_files(context: Context, arguments: Namespace) -> Exit:
-    from dkronpy.cli.files import documents_in
-
-    documents = [document for name in arguments.files for file in documents_in(name) for document in _read(file)]
     problems: list[str] = []
-    jobs, plans = _sorted(context, documents, problems)
+    jobs, plans = sort_documents(context, read_files(arguments.files), problems)
     rows: list[Any] = []
     if arguments.dry_run or problems or any(plan.old != plan.new for plan in plans):
         rows = _send(context, jobs, problems, dry_run=True, plans=plans)
     if arguments.dry_run:
-        print_changes(context, [*(plan.row() for plan in plans), *rows], detailed=True)
+        _print_dry_run(context, jobs, plans, rows)
         return Exit.OK
     done: list[Any] = []
     try:
@@ -88,6 +87,46 @@ def apply_files(context: Context, arguments: Namespace) -> Exit:
         left = f"{len(failed)} jobs were not written: apply again"
         raise CommandError(failed[0]["problem"], Exit.UNREACHABLE, (left,))
     return Exit.FAILED if any("problem" in row for row in done) else Exit.OK
+
+
+def _print_dry_run(context: Context, jobs: Sequence[Document], plans: Sequence[Plan], rows: Sequence[Any]) -> None:
+    """Print the changes to the definitions, and to the runs. The tabular format has no place for the latter."""
+    answer = None if context.output.form is Format.TABULAR else _changed_runs(context, jobs, plans, rows)
+    runs = {job["name"]: {"runs": job} for job in answer["jobs"]} if answer else {}
+    rows = [*(plan.row() for plan in plans), *(row | runs.get(row["name"], {}) for row in rows)]
+    print_changes(context, rows, detailed=True)
+    if answer and context.output.form is Format.PRETTY:
+        from dkronpy.cli.whatif_report import print_report
+
+        context.output.line()
+        print_report(context, answer)
+
+
+def _changed_runs(
+    context: Context, jobs: Sequence[Document], plans: Sequence[Plan], rows: Sequence[Any]
+) -> WhatIf | None:
+    """Return what would happen to the next month's runs; None if no job or calendar would be written, or if the server
+    doesn't tell."""
+    left = {row["name"] for row in rows if row["action"] not in ("created", "changed")}
+    question: dict[str, Any] = {
+        "jobs": [job.value for job in jobs if str(job.value["name"]) not in left],
+        "calendars": {plan.name: plan.written for plan in plans if plan.kind == "calendar" and plan.old != plan.new},
+    }
+    if not any(question.values()):
+        return None
+    try:
+        return context.client.what_if(question | ({"busiest": 0} if context.output.form.structured else {}))
+    except Refused as error:
+        why = f"{context.client.url} runs an older version" if isinstance(error, NotFound) else error
+        context.note(plain(f"dkron: the changes to the next month's runs are not shown: {why}"))
+        return None
+
+
+def read_files(names: Sequence[str]) -> list[Document]:
+    """Return the documents of these files and directories. Raises CommandError."""
+    from dkronpy.cli.files import documents_in
+
+    return [document for name in names for file in documents_in(name) for document in _read(file)]
 
 
 def _read(name: str) -> list[Document]:
@@ -139,7 +178,9 @@ def _name_before_job(fields: dict[Any, Any]) -> str:
     return str(next(jobs, ""))
 
 
-def _sorted(context: Context, documents: Sequence[Document], problems: list[str]) -> tuple[list[Document], list[Plan]]:
+def sort_documents(
+    context: Context, documents: Sequence[Document], problems: list[str]
+) -> tuple[list[Document], list[Plan]]:
     """Return the documents of jobs, and the plans of all others. Adds to the problems."""
     jobs: list[Document] = []
     plans: list[Plan] = []
@@ -188,7 +229,7 @@ def _send(
     except Refused as error:
         if error.status != 400 or not error.errors:
             raise
-        problems += [_problem(field.field, field.message, jobs) for field in error.errors]
+        problems += [placed_problem(field.field, field.message, jobs) for field in error.errors]
     if problems:
         what = "nothing was written" if dry_run or not plans else "no job was written"
         raise CommandError(f"{what}: the files have errors", Exit.USAGE, tuple(problems))
@@ -221,7 +262,7 @@ def check_job(context: Context, job: Mapping[str, Any]) -> Applied:
         raise InvalidJob([(_ERROR_PLACE.sub("", field.field), field.message) for field in error.errors]) from error
 
 
-def _problem(field: str, message: str, jobs: Sequence[Document]) -> str:
+def placed_problem(field: str, message: str, jobs: Sequence[Document]) -> str:
     """Return the server's message with the place in the file."""
     match = _ERROR_PLACE.match(field)
     if match is None:

@@ -15,10 +15,12 @@ from typing import Any
 import pytest
 from aiohttp import web
 
+from dkronpy.api import whatif
 from dkronpy.client import Client
 from tests.support.api_node import api_node
 from tests.support.fake_api import FakeServer
 from tests.support.loop_thread import loop_thread
+from tests.unit.cli import test_formats
 from tests.unit.cli.conftest import NOW, Dkron, Result
 
 Apply = Callable[..., Result]
@@ -26,7 +28,9 @@ Apply = Callable[..., Result]
 
 @pytest.fixture
 def client(dkron: Dkron, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Client]:
-    """A client of the server that `dkron` uses. Its time is fixed."""
+    """A client of the server that `dkron` uses. Its time is fixed, and its answers don't depend on the load."""
+    monkeypatch.setattr(whatif, "PATIENCE", 600)
+    monkeypatch.setattr(whatif, "PATIENCE_WITH_OTHERS", 600)
     stack = AsyncExitStack()
 
     async def serve() -> str:
@@ -288,7 +292,7 @@ def test_dry_run_shows_the_difference_and_writes_nothing(
     result = apply(f"{CHANGED}\n---\n{JOB.replace('a,', 'b,')}", "--dry-run", "--format", "pretty")
 
     assert (result.code, names(client)) == (0, ["a"])
-    assert result.out == (Path(__file__).parent / "golden" / "apply-dry-run.pretty.txt").read_text()
+    test_formats.check("apply-dry-run.pretty", result.out)
 
 
 def test_dry_run_in_colours(client: Client, apply: Apply, monkeypatch: pytest.MonkeyPatch) -> None:
