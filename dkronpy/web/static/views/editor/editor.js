@@ -110,7 +110,7 @@ function Form({ name, before, tag, origin, start }) {
           ${['preview', 'JSON'].map((one) => html`<button key=${one} type="button" class="button" aria-pressed=${beside === one} onClick=${() => turn(one)}>${one === 'JSON' ? 'JSON' : 'Preview'}</button>`)}
         </div>
       </div>
-      <div ref=${panel}>${beside === 'JSON' ? html`<${Json} draft=${draft} onDraft=${form.changeAll} />` : html`<${Preview} draft=${draft} preview=${form.preview} able=${form.executor?.nodes} />`}</div>
+      <div ref=${panel}>${beside === 'JSON' ? html`<${Json} draft=${draft} onDraft=${form.changeAll} />` : html`<${Preview} draft=${draft} before=${name && before} preview=${form.preview} able=${form.executor?.nodes} />`}</div>
     </div>
     ${asking && html`<${Dialog} title="Save ${name}?" onClose=${() => setAsking(false)}>
       ${Object.keys(changes).length ? html`<${Difference} changes=${changes} />` : html`<p>No changes.</p>`}

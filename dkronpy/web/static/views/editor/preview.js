@@ -3,13 +3,16 @@ import { html, useEffect, useState } from '../../lib.js';
 import { ask, get, post } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { href } from '../../core/router.js';
+import { differences } from '../../parts/difference.js';
 import { Fires } from '../../parts/fires.js';
 import { Card } from '../../parts/page.js';
 import { hasParents, isManual, parentsInWords } from './parents.js';
+import { ChangedRuns } from './whatif.js';
 
 const COUNT = 8;
 const PAUSE = 250;
 const TIMING = ['name', 'schedule', 'schedules', 'spread', 'calendars', 'blackouts', 'timezone', 'hash', 'hash_id', 'starts_at', 'expires_at'];
+const STARTING = [...TIMING.filter((field) => field !== 'name'), 'parent_job', 'depends_on', 'disabled', 'shadow'];
 
 /** A value that follows another after a short pause. */
 export function useSettled(value) {
@@ -78,13 +81,21 @@ export function useCommandWarnings({ executor, executor_config: config }, descri
   return (!error && data?.[0]?.warnings) || [];
 }
 
-/** `able`: the names of the nodes that can run the job's executor, unless all can. */
-export function Preview({ draft, preview, able }) {
+/** The fields of the draft that decide when it runs, a moment after the last change; null if they are as `before`. */
+function useChangedTiming(before, draft) {
+  const changed = before ? Object.keys(differences(before, draft)).filter((field) => STARTING.includes(field)) : [];
+  return JSON.parse(useSettled(JSON.stringify(changed.length ? Object.fromEntries(changed.map((field) => [field, draft[field] ?? null])) : null)));
+}
+
+/** `before`: the saved job, if there is one. `able`: the names of the nodes that can run the job's executor, unless all can. */
+export function Preview({ draft, before, preview, able }) {
+  const timing = useChangedTiming(before, draft);
   const tags = useSettled(JSON.stringify(draft.tags ?? {}));
   const query = Object.fromEntries(Object.entries(JSON.parse(tags)).map(([key, value]) => [`tags[${key}]`, value]));
   const nodes = useLoad((signal) => get('nodes', query, { signal }), [tags]);
   return html`<div class="stack">
-    <${Card} title=${hasParents(draft) ? 'Parents' : 'Next fires'}><${Timing} draft=${draft} preview=${preview} /><//>
+    <${Card} title=${hasParents(draft) ? 'Parents' : 'Next fires'}><${Timing} draft=${draft} preview=${preview} />
+      <${ChangedRuns} before=${before} timing=${timing} /><//>
     ${draft.executor !== 'external' && html`<${Card} title="Matching nodes">${nodes.data && html`<${Nodes} nodes=${nodes.data.filter((node) => node.status === 'alive' && (able?.includes(node.name) ?? true))} tags=${JSON.parse(tags)} />`}<//>`}
   </div>`;
 }
