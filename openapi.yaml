@@ -3239,6 +3239,64 @@ paths:
         "413": {$ref: "#/components/responses/TooLarge"}
         "421": {$ref: "#/components/responses/Misdirected"}
 
+  /v1/whatif:
+    post:
+      tags: [jobs]
+      operationId: whatIf
+      x-needs: view
+      summary: Show what a change to jobs, calendars or nodes would do to the runs of a period. Writes nothing.
+      description: All changes apply together. The answer only concerns jobs that the caller may see. Unknown fields are rejected.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                jobs: {type: array, nullable: true, description: New jobs and new versions., items: {$ref: "#/components/schemas/JobDefinition"}}
+                calendars:
+                  type: object
+                  nullable: true
+                  maxProperties: 100
+                  description: New calendars and new versions, by name. As in `PUT /v1/calendars/{calendar}`.
+                  additionalProperties: {type: object}
+                deleted_jobs: {type: array, nullable: true, items: {type: string}}
+                deleted_calendars: {type: array, nullable: true, items: {type: string}}
+                timezone: {type: string, nullable: true, description: "The zone of the jobs that have none, in place of the servers'."}
+                away:
+                  type: array
+                  nullable: true
+                  maxItems: 20
+                  description: Nodes that are out of service. By default from the start of the period, and for good.
+                  items:
+                    type: object
+                    required: [nodes]
+                    additionalProperties: false
+                    properties:
+                      nodes: {type: array, minItems: 1, maxItems: 1000, items: {type: string}}
+                      from: {type: string, format: date-time, nullable: true}
+                      to: {type: string, format: date-time, nullable: true}
+                from: {type: string, format: date-time, nullable: true, description: The default and the earliest is now.}
+                to:
+                  type: string
+                  format: date-time
+                  nullable: true
+                  description: At most 366 days after `from`. By default 31 days after it, or at the end of `away` if that is later.
+                busiest: {type: integer, nullable: true, minimum: 0, maximum: 100, default: 3, description: How many of the busiest minutes to return.}
+      responses:
+        "200":
+          description: The runs that change.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/WhatIf"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+
 components:
   securitySchemes:
     token:
@@ -4759,6 +4817,27 @@ components:
           type: array
           items: {type: number, nullable: true}
           description: The largest delay of a scheduled start, in seconds.
+    Busiest:
+      type: object
+      description: The minutes with most runs, before and after the change. Of equal ones, the earliest come first.
+      required: [to, before, after]
+      properties:
+        to: {type: string, format: date-time, description: 'Up to when minutes were counted. With very many different schedules, this is
+            before the end of the period.'}
+        before:
+          type: array
+          items: {$ref: '#/components/schemas/BusyMinute'}
+        after:
+          type: array
+          items: {$ref: '#/components/schemas/BusyMinute'}
+    BusyMinute:
+      type: object
+      description: The start of a minute, and how many runs of all jobs are due in it.
+      required: [time, before, after]
+      properties:
+        time: {type: string, format: date-time}
+        before: {type: integer}
+        after: {type: integer}
     CalendarEvents:
       type: object
       description: The events of an iCalendar file.
@@ -6178,4 +6257,95 @@ components:
     Verdict:
       type: string
       enum: [ran, in_flight, waiting, skipped, missed, undecided, forgotten, will_run, will_not_run, no_fire, no_job]
+    WhatIf:
+      type: object
+      description: What a change would do to the runs from `from` until just before `to`.
+      required: [from, to, complete, effects, jobs, dependents]
+      properties:
+        from: {type: string, format: date-time}
+        to: {type: string, format: date-time}
+        complete: {type: boolean, description: 'False if the whole period was too much work, so that `to` is earlier than was asked. Ask
+            again from there.'}
+        effects:
+          type: object
+          properties:
+            added: {type: integer, description: It comes.}
+            removed: {type: integer, description: It goes.}
+            moved: {type: integer, description: It is due at another time.}
+            elsewhere: {type: integer, description: 'A node that it could use is away, and others take its place.'}
+            fewer_nodes: {type: integer, description: It runs on fewer nodes.}
+            waiting: {type: integer, description: It starts when a node is back.}
+            no_node: {type: integer, description: 'It gets no node in time, so it doesn''t run.'}
+          description: The sums of all jobs.
+        jobs:
+          type: array
+          items: {$ref: '#/components/schemas/WhatIfJob'}
+          description: The jobs whose scheduled runs change, by name.
+        dependents:
+          type: array
+          items: {$ref: '#/components/schemas/WhatIfDependent'}
+        busiest:
+          allOf:
+          - {$ref: '#/components/schemas/Busiest'}
+          description: Missing if no run comes, goes or moves.
+    WhatIfDependent:
+      type: object
+      description: 'A job that would run differently after its parents. Its runs are not counted: they depend on their results.'
+      required: [name, parents, changed, nodes]
+      properties:
+        name: {type: string}
+        parents:
+          type: array
+          items: {type: string}
+          description: Those whose runs change.
+        changed: {type: boolean, description: 'Whether the job''s own conditions change: it is new, deleted or disabled, or has other parents
+            or calendars.'}
+        nodes:
+          type: string
+          enum: [elsewhere, fewer_nodes, no_node, null]
+          nullable: true
+          description: The worst that a lack of nodes does to a run, if one is due then.
+    WhatIfExample:
+      type: object
+      description: Runs that a change concerns. Times are on the clock of the job's zone.
+      required: [effect, time, runs]
+      properties:
+        effect:
+          type: string
+          enum: [added, removed, moved, elsewhere, fewer_nodes, waiting, no_node]
+        time: {type: string, format: date-time, description: 'When the first of them is due. If some of a minute''s fires come or go, it
+            is the first fire of that minute.'}
+        runs: {type: integer}
+        to: {type: string, format: date-time, description: '`moved`: the new time. `waiting`: when a node is back.'}
+    WhatIfJob:
+      type: object
+      description: What happens to the scheduled runs of a job.
+      required: [name, before, after, effects, examples]
+      properties:
+        name: {type: string}
+        before: {type: integer, description: How many runs are due in the period.}
+        after: {type: integer, description: 'How many would be, including those that get no node.'}
+        effects:
+          type: object
+          properties:
+            added: {type: integer, description: It comes.}
+            removed: {type: integer, description: It goes.}
+            moved: {type: integer, description: It is due at another time.}
+            elsewhere: {type: integer, description: 'A node that it could use is away, and others take its place.'}
+            fewer_nodes: {type: integer, description: It runs on fewer nodes.}
+            waiting: {type: integer, description: It starts when a node is back.}
+            no_node: {type: integer, description: 'It gets no node in time, so it doesn''t run.'}
+          description: The number of runs that each effect concerns.
+        shift: {$ref: '#/components/schemas/WhatIfShift'}
+        examples:
+          type: array
+          items: {$ref: '#/components/schemas/WhatIfExample'}
+          description: The first three of each effect, in the order of time.
+    WhatIfShift:
+      type: object
+      description: By how many seconds runs move. Negative is earlier.
+      required: [least, most]
+      properties:
+        least: {type: number}
+        most: {type: number}
     # to here.

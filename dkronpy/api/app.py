@@ -54,6 +54,7 @@ from dkronpy.api.sign_in.people import address_of
 from dkronpy.api.sign_in.routes import SignInRoutes
 from dkronpy.api.standby import StandbyRoutes, check_writable
 from dkronpy.api.streams import Streams
+from dkronpy.api.whatif import WhatIfRoutes
 from dkronpy.catalog.job_names import find_job
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.writing import ORIGIN
@@ -104,6 +105,7 @@ def build(services: Services, job_json: JobJson) -> web.Application:
         ActivityRoutes(context),
         RestoreRoutes(context),
         ApplyRoutes(context),
+        WhatIfRoutes(context),
         HealthRoutes(context),
         ClusterRoutes(context),
         StandbyRoutes(context),

@@ -21,6 +21,7 @@ SECTIONS: Final = {
     "jobs": {
         "job": "jobs",
         "apply": "apply",
+        "whatif": "whatif",
         "schedule": "schedules",
         "group": "groups",
         "calendar": "calendars",

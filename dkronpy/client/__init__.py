@@ -82,6 +82,9 @@ if TYPE_CHECKING:
         Untagged,
         UntaggedChoice,
         UntaggedJob,
+        WhatIf,
+        WhatIfDependent,
+        WhatIfJob,
     )
 
 __all__ = [
@@ -150,6 +153,9 @@ __all__ = [
     "UntaggedChoice",
     "UntaggedJob",
     "Untrusted",
+    "WhatIf",
+    "WhatIfDependent",
+    "WhatIfJob",
 ]
 
 

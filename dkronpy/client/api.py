@@ -55,6 +55,7 @@ if TYPE_CHECKING:
         Trigger,
         Untagged,
         UntaggedChoice,
+        WhatIf,
     )
 
 DEFAULT_URL: Final = "http://127.0.0.1:8080"
@@ -280,6 +281,11 @@ class Client:
         if channels:
             body["channels"] = channels
         return self._ask("POST", "/v1/apply", body=encoded(body), headers={"Content-Type": "application/json"})
+
+    def what_if(self, question: Mapping[str, Any]) -> WhatIf:
+        """Return what a change would do to the runs of a period, and write nothing. The `question` may have `jobs`,
+        `calendars`, `deleted_jobs`, `deleted_calendars`, `timezone`, `away`, `from`, `to` and `busiest`."""
+        return self._ask("POST", "/v1/whatif", body=encoded(question), headers={"Content-Type": "application/json"})
 
     def next_fires(self, name: str, count: int) -> list[Fire]:
         return self._ask("GET", f"{_job(name)}/next", query={"count": str(count)})["fires"]

@@ -9,6 +9,7 @@ from typing import Any, NotRequired, TypedDict
 _ActKeywords = TypedDict("_ActKeywords", {"from": str})
 _BackfillKeywords = TypedDict("_BackfillKeywords", {"from": str})
 _SessionKeywords = TypedDict("_SessionKeywords", {"from": str})
+_WhatIfKeywords = TypedDict("_WhatIfKeywords", {"from": str})
 
 
 class Act(_ActKeywords):
@@ -966,3 +967,46 @@ class UntaggedJob(TypedDict):
     name: str
     obstacle: str
     """Why `one` can't change it, and what to do instead; else empty."""
+
+
+class WhatIf(_WhatIfKeywords):
+    """What a change would do to the runs from `from` until just before `to`."""
+
+    to: str
+    complete: bool
+    """False if the whole period was too much work, so that `to` is earlier than was asked. Ask again from there."""
+    effects: dict[str, int]
+    """The sums of all jobs."""
+    jobs: list[WhatIfJob]
+    """The jobs whose scheduled runs change, by name."""
+    dependents: list[WhatIfDependent]
+    busiest: NotRequired[dict[str, Any]]
+    """Missing if no run comes, goes or moves."""
+
+
+class WhatIfDependent(TypedDict):
+    """A job that would run differently after its parents. Its runs are not counted: they depend on their results."""
+
+    name: str
+    parents: list[str]
+    """Those whose runs change."""
+    changed: bool
+    """Whether the job's own conditions change: it is new, deleted or disabled, or has other parents or calendars."""
+    nodes: str | None
+    """The worst that a lack of nodes does to a run, if one is due then. Values: `elsewhere`, `fewer_nodes`,
+    `no_node`."""
+
+
+class WhatIfJob(TypedDict):
+    """What happens to the scheduled runs of a job."""
+
+    name: str
+    before: int
+    """How many runs are due in the period."""
+    after: int
+    """How many would be, including those that get no node."""
+    effects: dict[str, int]
+    """The number of runs that each effect concerns."""
+    shift: NotRequired[dict[str, float]]
+    examples: list[dict[str, Any]]
+    """The first three of each effect, in the order of time."""

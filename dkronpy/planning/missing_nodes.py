@@ -19,6 +19,7 @@ from dkronpy.planning.board import Board
 from dkronpy.planning.fires import ON_TIME
 from dkronpy.planning.run import MAX_EXECUTIONS, most_executions
 from dkronpy.planning.targeting import ANYWHERE, Candidates
+from dkronpy.schedule import Schedule
 
 MAX_AWAITING: Final = 1000
 """How many of a job's fires can wait for a node. When there are more, the oldest are given up."""
@@ -100,7 +101,12 @@ def waits_until(board: Board, job: Job, missing: Blocker, trigger: Trigger, now:
     the run doesn't wait."""
     if job.wait_for_target or not missing.away:
         return now + job.wait_for_target
-    return since + _window(board, job, 0 if _on_time_only(job, trigger) else job.catchup.window)
+    return since + longest_wait(job, board.schedule(job), trigger)
+
+
+def longest_wait(job: Job, schedule: Schedule | None, trigger: Trigger) -> int:
+    """Return how long (ns) a run waits for a node that is expected back."""
+    return job.wait_for_target or _window(schedule, 0 if _on_time_only(job, trigger) else job.catchup.window)
 
 
 def order_expired(board: Board, job: Job, execution: Execution, now: int) -> bool:
@@ -111,12 +117,11 @@ def order_expired(board: Board, job: Job, execution: Execution, now: int) -> boo
     if execution.waited_for not in ("", Reason.NO_TARGET):
         return False
     ordered = execution.not_before or execution.decided
-    return now - ordered > (job.wait_for_target or _window(board, job, job.catchup.window))
+    return now - ordered > (job.wait_for_target or _window(board.schedule(job), job.catchup.window))
 
 
-def _window(board: Board, job: Job, window: int) -> int:
+def _window(schedule: Schedule | None, window: int) -> int:
     """Return how late (ns) a run may be: `window`, unless the job's schedule has a limit of its own."""
-    schedule = board.schedule(job)
     grace = None if schedule is None else schedule.grace
     return max(window if grace is None else grace, ON_TIME)
 

@@ -32,6 +32,7 @@ WITHOUT_ACT = {
     "previewCalendar": "changes nothing",
     "previewRecipients": "changes nothing",
     "previewSchedule": "changes nothing",
+    "whatIf": "changes nothing",
     "putRecordOutput": "belongs to a run whose report is recorded",
     "pingWithOutput": "the run itself says when it was reported, and from where",
     "pingSignalWithOutput": "the run itself says when it was reported, and from where",

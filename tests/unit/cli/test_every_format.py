@@ -23,6 +23,7 @@ OTHERS = {
     "dkron agent": "a node",
     "dkron exporter": "a node",
     "dkron help": "test_commands.py",
+    "dkron whatif": "test_whatif.py",
     "dkron backup": "works on a store: tests/unit/cli/test_backup.py",
     "dkron restore": "works on a store: tests/unit/cli/test_backup.py",
     "dkron check": "speaks as Nagios' plugins do: test_check.py",
