@@ -11,6 +11,7 @@ from typing import Final
 from dkronpy.catalog.accounts import Roles, Tokens, WebSessions
 from dkronpy.catalog.audit import Archive, ArchivedStore, Auditor
 from dkronpy.catalog.channels import Channels
+from dkronpy.catalog.comparisons import Comparisons
 from dkronpy.catalog.controls import Alarms, Calendars, ConcurrencyGroups, Controls, ExecutorDescriptions, Sources
 from dkronpy.catalog.external_runs import ExternalRuns, Pings
 from dkronpy.catalog.jobs import Jobs
@@ -55,6 +56,7 @@ class Catalog:
         self.requests = Requests(store, mirror, now)
         self.backfills = Backfills(store, mirror, now)
         self.moves = Moves(store, mirror, now)
+        self.comparisons = Comparisons(store, mirror, now, history, self.jobs)
         self.links = Links(store, mirror, now, self.requests)
         self.controls = Controls(store, mirror, now)
         self.pairings = Pairings(store, mirror, now)

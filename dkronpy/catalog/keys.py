@@ -12,6 +12,7 @@ from dkronpy.model.access import Role
 from dkronpy.model.activity import AuditEntry
 from dkronpy.model.calendar import CalendarRecord
 from dkronpy.model.channel import ChannelRecord
+from dkronpy.model.comparison import ComparisonRecord
 from dkronpy.model.credentials import Link, LinkSecret, SecretRecord, TokenRecord, WebSession
 from dkronpy.model.execution import execution_id, parse_execution_id
 from dkronpy.model.external_runs import HostReport, PingKey
@@ -203,6 +204,7 @@ class Keys:
         self.audit_entry = Named(root, "activity", AuditEntry)
         self.epoch = Single(root, "leader/epoch", Epoch)
         self.edit = Numbered(root, "edits", Edit, mirrored=False)
+        self.comparison = Named(root, "comparisons", ComparisonRecord, mirrored=False)
         self.lease = Single(root, "lease", Lease, mirrored=False)
         self.file_mark = Quoted(root, "files", FileMark, mirrored=False)
         self.kinds: dict[str, AnyKind] = {
