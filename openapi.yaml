@@ -1605,6 +1605,99 @@ paths:
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
         "421": {$ref: "#/components/responses/Misdirected"}
 
+  /v1/comparisons:
+    get:
+      tags: [jobs]
+      operationId: comparisons
+      x-needs: view
+      summary: How the shadows, and the other jobs with a counterpart, compare with their old schedulers. The worst come first.
+      parameters:
+        - {name: agreed_for, in: query, schema: {type: string, default: 7d}, description: For how long the sides must agree for a job to be green.}
+        - {name: job, in: query, schema: {type: array, items: {type: string}}, description: Only these jobs.}
+      responses:
+        "200":
+          description: The comparisons.
+          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Comparison"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    post:
+      tags: [jobs]
+      operationId: addObservations
+      x-needs: edit
+      summary: Add what old schedulers did, from a copy of their records. Time that has been compared already is left out.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [observations]
+              properties:
+                observations:
+                  type: array
+                  items:
+                    type: object
+                    description: All runs of a job that its old scheduler started after `since` and up to `until`. Times are ns since the epoch.
+                    required: [job, since, until]
+                    properties:
+                      job: {type: string}
+                      since: {type: integer, format: int64, minimum: 0}
+                      until: {type: integer, format: int64, minimum: 0}
+                      node: {type: string, maxLength: 255, description: "The machine, if each has a scheduler of its own."}
+                      timezone: {type: string, description: The time zone in which the old scheduler reads the schedule.}
+                      absent: {type: boolean, description: Whether this scheduler doesn't have the job.}
+                      runs:
+                        type: array
+                        items:
+                          type: object
+                          required: [started]
+                          properties:
+                            started: {type: integer, format: int64, minimum: 0}
+                            node: {type: string, maxLength: 255}
+                            fire: {type: integer, format: int64, minimum: 0, nullable: true}
+                            finished: {type: integer, format: int64, minimum: 0, nullable: true}
+                            running: {type: boolean}
+                            success: {type: boolean, nullable: true}
+                            exit_code: {type: integer, nullable: true}
+                            output: {type: string, nullable: true}
+      responses:
+        "204": {description: They have been compared.}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/Full"}
+
+  /v1/jobs/{job}/comparison:
+    parameters: [{$ref: "#/components/parameters/Job"}]
+    get:
+      tags: [jobs]
+      operationId: getComparison
+      x-needs: view
+      summary: How the job compares with its old scheduler, with each machine and the newest differences.
+      parameters:
+        - {name: agreed_for, in: query, schema: {type: string, default: 7d}, description: For how long the sides must agree for a job to be green.}
+      responses:
+        "200":
+          description: The comparison.
+          content: {application/json: {schema: {$ref: "#/components/schemas/ComparisonDetails"}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
   /v1/backfills:
     get:
       tags: [jobs]
@@ -3642,22 +3735,19 @@ components:
         timezone: {type: string, maxLength: 1000, nullable: true, description: 'An IANA name. Empty: the job''s or calendar''s zone.'}
     Counterpart:
       type: object
-      required: [scheduler, name]
+      description: A job as its old scheduler has it.
+      required: [scheduler, name, place, user, schedule, nodes]
       properties:
         scheduler:
           type: string
           enum: [cron, systemd, kubernetes, dkron, dsari]
-        name: {type: string, maxLength: 20000, minLength: 1, description: 'Its name there. For cron, the command as the crontab has it.'}
-        place: {type: string, maxLength: 1000, nullable: true, description: 'The crontab''s path (empty: the crontab of `user`), the CronJob''s
-            namespace, Dkron''s URL, or dsari''s configuration directory.'}
-        user: {type: string, maxLength: 1000, nullable: true, description: 'For cron, the user who runs the command. For systemd, the user
-            whose own timer it is.'}
-        schedule: {type: string, maxLength: 20000, nullable: true, description: 'Its schedule, as written there.'}
+        name: {type: string, description: 'Its name there. For cron, the command.'}
+        place: {type: string, description: 'The crontab''s path, the CronJob''s namespace, Dkron''s URL, or dsari''s configuration directory.'}
+        user: {type: string}
+        schedule: {type: string}
         nodes:
           type: array
-          items: {type: string, maxLength: 1000}
-          maxItems: 100
-          nullable: true
+          items: {type: string}
           description: 'The nodes on whose machines the old scheduler runs. Empty: those with the job''s tags.'
     ScheduleEntry:
       type: object
@@ -4929,6 +5019,225 @@ components:
           type: array
           items: {type: string}
           description: The words after `dkron`.
+    ComparedMachine:
+      type: object
+      description: The comparison with one old scheduler.
+      required: [node, counts, watched_until, timezone, absent, from_file, problem, least_delay_seconds, most_delay_seconds]
+      properties:
+        node: {type: string, description: Empty for a scheduler of many machines.}
+        counts: {$ref: '#/components/schemas/ComparisonCounts'}
+        watched_until: {type: string, format: date-time, nullable: true}
+        timezone: {type: string, description: 'The old scheduler''s time zone, if it is known.'}
+        absent: {type: boolean, description: Whether this scheduler doesn't have the job.}
+        from_file: {type: boolean}
+        problem: {type: string, description: Why its records can't be read.}
+        least_delay_seconds: {type: number, nullable: true, description: How long after their fires here the old runs that agree have started.}
+        most_delay_seconds: {type: number, nullable: true}
+    Comparison:
+      type: object
+      description: Where the comparison of a job with its old scheduler stands.
+      required: [job, status, summary, difference, notes, counts, agreed_seconds, since, watched_until, side, follows, counterpart, move]
+      properties:
+        job: {type: string}
+        status:
+          type: string
+          enum: [differs, unwatched, no_counterpart, waiting, green]
+          description: '`green`: the sides have agreed for long enough, and on at least one fire. `unwatched`: the old scheduler''s records
+            can''t be read.'
+        summary: {type: string, description: The status in a sentence.}
+        difference:
+          type: object
+          description: The difference that the summary is about.
+          required: [at, kind, cause, node, offset_seconds, message]
+          properties:
+            at: {type: string, format: date-time, description: 'The time of the fire here, or of a run that only the old scheduler had.'}
+            kind:
+              type: string
+              enum: [only_there, only_here, earlier, later, twice, missed, exit_code, output]
+              description: '`earlier` and `later` say when the old scheduler ran it.'
+            cause:
+              type: string
+              enum: [unknown, time_zone, clock_change, day, overlap, node_missing_here, node_missing_there, interval, spread, random_delay,
+                calendar, pause, disabled_here, down_here, down_there, schedule, gone, still_active, environment]
+              description: The likely cause.
+            node: {type: string, description: 'The machine, if each has a scheduler of its own.'}
+            offset_seconds: {type: number, nullable: true, description: How much later the old scheduler runs it; negative if earlier.}
+            message: {type: string, description: 'What differs, why, and what to do.'}
+          nullable: true
+        notes:
+          type: array
+          items: {type: string}
+          description: What is worth knowing, but is no difference.
+        counts: {$ref: '#/components/schemas/ComparisonCounts'}
+        agreed_seconds: {type: number, description: 'For how much of the time since the last difference, or the last edit of its timing,
+            both sides have records.'}
+        since: {type: string, format: date-time, nullable: true, description: When the comparison began.}
+        watched_until: {type: string, format: date-time, nullable: true, description: 'Where the compared records end. While nothing happens,
+            this is up to 15 minutes behind.'}
+        side:
+          type: string
+          enum: [there, taking, here, giving_back]
+          description: 'Who runs the job. `there`: it is a shadow.'
+        follows:
+          type: array
+          items: {type: string}
+          description: The job's parents. It has the status of the worst of them, and is switched with them.
+        counterpart:
+          type: object
+          description: A job as its old scheduler has it.
+          required: [scheduler, name, place, user, schedule, nodes]
+          properties:
+            scheduler:
+              type: string
+              enum: [cron, systemd, kubernetes, dkron, dsari]
+            name: {type: string, description: 'Its name there. For cron, the command.'}
+            place: {type: string, description: 'The crontab''s path, the CronJob''s namespace, Dkron''s URL, or dsari''s configuration directory.'}
+            user: {type: string}
+            schedule: {type: string}
+            nodes:
+              type: array
+              items: {type: string}
+              description: 'The nodes on whose machines the old scheduler runs. Empty: those with the job''s tags.'
+          nullable: true
+        move:
+          type: object
+          description: Its switches; null without a counterpart.
+          required: [job_name, scheduler, side, by_hand, fires_wait_since, waiting, failure, cut]
+          properties:
+            job_name: {type: string}
+            scheduler:
+              type: string
+              enum: [cron, systemd, kubernetes, dkron, dsari]
+            side:
+              type: string
+              enum: [there, taking, here, giving_back]
+            by_hand: {type: boolean, description: Whether the switch waits for a person.}
+            fires_wait_since: {type: string, format: date-time, nullable: true, description: Since when its fires have been waiting for
+                the end of the switch.}
+            waiting: {type: string, description: Why the switch is not done yet.}
+            failure: {type: string, description: Why the newest switch was called off.}
+            cut: {type: string, format: date-time, nullable: true, description: 'Where the newest switch has cut. One side has run the fires
+                up to this time, the other runs the later ones.'}
+          nullable: true
+    ComparisonCounts:
+      type: object
+      description: Counts of fires since the comparison began. If each machine has a scheduler, a fire counts for each.
+      required: [both, only_there, only_here, earlier, later, once, twice, missed, results, exit_code, output]
+      properties:
+        both: {type: integer, description: 'On both sides, in time.'}
+        only_there: {type: integer}
+        only_here: {type: integer}
+        earlier: {type: integer, description: Earlier there than here.}
+        later: {type: integer}
+        once: {type: integer, description: 'After a switch: run by exactly one side.'}
+        twice: {type: integer, description: 'After a switch: run by both sides.'}
+        missed: {type: integer, description: 'After a switch: run by neither side.'}
+        results: {type: integer, description: Runs whose exit code or output was compared.}
+        exit_code: {type: integer, description: Those of them with another exit code.}
+        output: {type: integer, description: Those of them with another output.}
+    ComparisonDetails:
+      type: object
+      description: A comparison with its machines and differences.
+      required: [job, status, summary, difference, notes, counts, agreed_seconds, since, watched_until, side, follows, counterpart, move,
+        machines, differences, outputs]
+      properties:
+        job: {type: string}
+        status:
+          type: string
+          enum: [differs, unwatched, no_counterpart, waiting, green]
+          description: '`green`: the sides have agreed for long enough, and on at least one fire. `unwatched`: the old scheduler''s records
+            can''t be read.'
+        summary: {type: string, description: The status in a sentence.}
+        difference:
+          type: object
+          description: The difference that the summary is about.
+          required: [at, kind, cause, node, offset_seconds, message]
+          properties:
+            at: {type: string, format: date-time, description: 'The time of the fire here, or of a run that only the old scheduler had.'}
+            kind:
+              type: string
+              enum: [only_there, only_here, earlier, later, twice, missed, exit_code, output]
+              description: '`earlier` and `later` say when the old scheduler ran it.'
+            cause:
+              type: string
+              enum: [unknown, time_zone, clock_change, day, overlap, node_missing_here, node_missing_there, interval, spread, random_delay,
+                calendar, pause, disabled_here, down_here, down_there, schedule, gone, still_active, environment]
+              description: The likely cause.
+            node: {type: string, description: 'The machine, if each has a scheduler of its own.'}
+            offset_seconds: {type: number, nullable: true, description: How much later the old scheduler runs it; negative if earlier.}
+            message: {type: string, description: 'What differs, why, and what to do.'}
+          nullable: true
+        notes:
+          type: array
+          items: {type: string}
+          description: What is worth knowing, but is no difference.
+        counts: {$ref: '#/components/schemas/ComparisonCounts'}
+        agreed_seconds: {type: number, description: 'For how much of the time since the last difference, or the last edit of its timing,
+            both sides have records.'}
+        since: {type: string, format: date-time, nullable: true, description: When the comparison began.}
+        watched_until: {type: string, format: date-time, nullable: true, description: 'Where the compared records end. While nothing happens,
+            this is up to 15 minutes behind.'}
+        side:
+          type: string
+          enum: [there, taking, here, giving_back]
+          description: 'Who runs the job. `there`: it is a shadow.'
+        follows:
+          type: array
+          items: {type: string}
+          description: The job's parents. It has the status of the worst of them, and is switched with them.
+        counterpart:
+          type: object
+          description: A job as its old scheduler has it.
+          required: [scheduler, name, place, user, schedule, nodes]
+          properties:
+            scheduler:
+              type: string
+              enum: [cron, systemd, kubernetes, dkron, dsari]
+            name: {type: string, description: 'Its name there. For cron, the command.'}
+            place: {type: string, description: 'The crontab''s path, the CronJob''s namespace, Dkron''s URL, or dsari''s configuration directory.'}
+            user: {type: string}
+            schedule: {type: string}
+            nodes:
+              type: array
+              items: {type: string}
+              description: 'The nodes on whose machines the old scheduler runs. Empty: those with the job''s tags.'
+          nullable: true
+        move:
+          type: object
+          description: Its switches; null without a counterpart.
+          required: [job_name, scheduler, side, by_hand, fires_wait_since, waiting, failure, cut]
+          properties:
+            job_name: {type: string}
+            scheduler:
+              type: string
+              enum: [cron, systemd, kubernetes, dkron, dsari]
+            side:
+              type: string
+              enum: [there, taking, here, giving_back]
+            by_hand: {type: boolean, description: Whether the switch waits for a person.}
+            fires_wait_since: {type: string, format: date-time, nullable: true, description: Since when its fires have been waiting for
+                the end of the switch.}
+            waiting: {type: string, description: Why the switch is not done yet.}
+            failure: {type: string, description: Why the newest switch was called off.}
+            cut: {type: string, format: date-time, nullable: true, description: 'Where the newest switch has cut. One side has run the fires
+                up to this time, the other runs the later ones.'}
+          nullable: true
+        machines:
+          type: array
+          items: {$ref: '#/components/schemas/ComparedMachine'}
+        differences:
+          type: array
+          items: {$ref: '#/components/schemas/Mismatch'}
+          description: The newest ones, newest first.
+        outputs:
+          type: object
+          description: The newest that were not the same; null if your roles don't show output.
+          required: [at, there, here]
+          properties:
+            at: {type: string, format: date-time}
+            there: {type: string}
+            here: {type: string}
+          nullable: true
     ConcurrencyGroup:
       type: object
       description: A concurrency group. Its lists only have the runs of jobs that your roles show.
@@ -5607,6 +5916,24 @@ components:
           type: array
           items: {type: number, nullable: true}
           description: The largest delay of a scheduled start, in seconds.
+    Mismatch:
+      type: object
+      description: A difference between the two sides.
+      required: [at, kind, cause, node, offset_seconds, message]
+      properties:
+        at: {type: string, format: date-time, description: 'The time of the fire here, or of a run that only the old scheduler had.'}
+        kind:
+          type: string
+          enum: [only_there, only_here, earlier, later, twice, missed, exit_code, output]
+          description: '`earlier` and `later` say when the old scheduler ran it.'
+        cause:
+          type: string
+          enum: [unknown, time_zone, clock_change, day, overlap, node_missing_here, node_missing_there, interval, spread, random_delay,
+            calendar, pause, disabled_here, down_here, down_there, schedule, gone, still_active, environment]
+          description: The likely cause.
+        node: {type: string, description: 'The machine, if each has a scheduler of its own.'}
+        offset_seconds: {type: number, nullable: true, description: How much later the old scheduler runs it; negative if earlier.}
+        message: {type: string, description: 'What differs, why, and what to do.'}
     Move:
       type: object
       description: A job that has a counterpart at its old scheduler.

@@ -18,6 +18,7 @@ from dkronpy.api.calendars import CalendarRoutes
 from dkronpy.api.callers import Callers, note_refusal
 from dkronpy.api.channels import ChannelRoutes
 from dkronpy.api.cluster import ClusterRoutes, KeyringRoutes, SettingsRoutes
+from dkronpy.api.comparisons import ComparisonRoutes
 from dkronpy.api.context import Context, Services
 from dkronpy.api.drill import DrillRoutes
 from dkronpy.api.events import Events
@@ -100,6 +101,7 @@ def build(services: Services, job_json: JobJson) -> web.Application:
         SecretRoutes(context),
         BackfillRoutes(context),
         MoveRoutes(context),
+        ComparisonRoutes(context),
         ExplainRoutes(context),
         ChangeRoutes(context),
         ActivityRoutes(context),

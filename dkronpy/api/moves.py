@@ -67,7 +67,7 @@ def side_of(job: Job, move: Move | None) -> Side:
     return Side.TAKING if job.shadow else Side.GIVING_BACK
 
 
-def _shape(job: Job, move: Move) -> MoveShape:
+def move_shape(job: Job, move: Move) -> MoveShape:
     switch = move.switch
     return MoveShape(
         job_name=job.name,
@@ -101,7 +101,9 @@ class MoveRoutes:
     @needs(Need.VIEW)
     async def all(self, request: web.Request) -> web.Response:
         visible = self._context.visibility(request).jobs
-        return answer(request, [_shape(job, move) for job, move in moving_jobs(self._mirror) if job.name in visible])
+        return answer(
+            request, [move_shape(job, move) for job, move in moving_jobs(self._mirror) if job.name in visible]
+        )
 
     @needs(Need.ADMIN)
     async def link(self, request: web.Request) -> web.Response:
@@ -163,4 +165,4 @@ class MoveRoutes:
         job, move = self._context.job(name).value, move_of(self._mirror, name)
         if move is None:
             raise Problem(409, f"job {name!r} no longer has an old scheduler")
-        return answer(request, _shape(job, move), status=status)
+        return answer(request, move_shape(job, move), status=status)

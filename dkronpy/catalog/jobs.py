@@ -222,7 +222,7 @@ class Jobs(Writer):
             if name in self._mirror.backfills:
                 operations.append(Delete(keys.backfill(name)))
             if name in self._mirror.moves:
-                operations.append(Delete(keys.move(name)))
+                operations += [Delete(keys.move(name)), Delete(keys.comparison(name))]
             if name not in self._mirror.states:  # without a state, a later leader would miss the deletion
                 guards.append(Guard(keys.state(name), 0))
                 operations.append(Put(keys.state(name), encode(JobState())))

@@ -14,7 +14,7 @@ from dkronpy.model.dependency import ancestors
 from dkronpy.model.job import Edit, Job
 from dkronpy.model.moving import Counterpart, Move, Switch
 from dkronpy.planning.switching import revisions, waiting_revision
-from dkronpy.store.contract import Operation, Put
+from dkronpy.store.contract import Delete, Operation, Put
 
 
 def move_of(mirror: Mirror, name: str) -> Move | None:
@@ -78,7 +78,9 @@ class Moves(Writer):
         def audit(_old: Move | None, _new: Move | None) -> Put:
             return self._audit(by, Action.CHANGED, ObjectKind.JOB, name, detail="counterpart")
 
-        await self._update(self._keys.move, name, make, audit)
+        _, move = await self._update(self._keys.move, name, make, audit)
+        if move is None:
+            await self._store.commit([], [Delete(self._keys.comparison(name))])
 
     # ---- What people ask for. These raise JobError.
 

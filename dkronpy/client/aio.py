@@ -24,6 +24,8 @@ if TYPE_CHECKING:
         Channel,
         ClusterSettings,
         ClusterStore,
+        Comparison,
+        ComparisonDetails,
         ConcurrencyGroup,
         Day,
         Drill,
@@ -193,6 +195,19 @@ class AsyncClient:
         """Start a backfill with the fields `from`, `to`, `policy` and `parallel`. With `dry_run`, only return the fires
         that it would run."""
         return await self._ask("POST", f"{_job(name)}/backfill", body=wanted)
+
+    async def comparisons(self, *, agreed_for: str = "") -> list[Comparison]:
+        """Return how jobs compare with their old schedulers, the worst first. A job is green once they have agreed for
+        a duration such as `7d`, which is the default."""
+        return await self._ask("GET", "/v1/comparisons", query={"agreed_for": agreed_for})
+
+    async def comparison(self, name: str, *, agreed_for: str = "") -> ComparisonDetails:
+        """Return one job's comparison, with each machine and the newest differences."""
+        return await self._ask("GET", f"{_job(name)}/comparison", query={"agreed_for": agreed_for})
+
+    async def add_observations(self, observations: Sequence[Mapping[str, Any]]) -> None:
+        """Have the cluster compare jobs with runs from a copy of their old schedulers' records."""
+        await self._ask("POST", "/v1/comparisons", body={"observations": observations})
 
     async def backfills(self) -> list[Backfill]:
         """Return the newest backfill of each job that has had one, the latest first."""

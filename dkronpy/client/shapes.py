@@ -193,6 +193,71 @@ class CommandLine(TypedDict):
     """The words after `dkron`."""
 
 
+class Comparison(TypedDict):
+    """Where the comparison of a job with its old scheduler stands."""
+
+    job: str
+    status: str
+    """`green`: the sides have agreed for long enough, and on at least one fire. `unwatched`: the old scheduler's
+    records can't be read. Values: `differs`, `unwatched`, `no_counterpart`, `waiting`, `green`."""
+    summary: str
+    """The status in a sentence."""
+    difference: dict[str, Any] | None
+    """The difference that the summary is about."""
+    notes: list[str]
+    """What is worth knowing, but is no difference."""
+    counts: dict[str, int]
+    agreed_seconds: float
+    """For how much of the time since the last difference, or the last edit of its timing, both sides have records."""
+    since: str | None
+    """When the comparison began."""
+    watched_until: str | None
+    """Where the compared records end. While nothing happens, this is up to 15 minutes behind."""
+    side: str
+    """Who runs the job. `there`: it is a shadow. Values: `there`, `taking`, `here`, `giving_back`."""
+    follows: list[str]
+    """The job's parents. It has the status of the worst of them, and is switched with them."""
+    counterpart: dict[str, Any] | None
+    """A job as its old scheduler has it."""
+    move: Move | None
+    """Its switches; null without a counterpart."""
+
+
+class ComparisonDetails(TypedDict):
+    """A comparison with its machines and differences."""
+
+    job: str
+    status: str
+    """`green`: the sides have agreed for long enough, and on at least one fire. `unwatched`: the old scheduler's
+    records can't be read. Values: `differs`, `unwatched`, `no_counterpart`, `waiting`, `green`."""
+    summary: str
+    """The status in a sentence."""
+    difference: dict[str, Any] | None
+    """The difference that the summary is about."""
+    notes: list[str]
+    """What is worth knowing, but is no difference."""
+    counts: dict[str, int]
+    agreed_seconds: float
+    """For how much of the time since the last difference, or the last edit of its timing, both sides have records."""
+    since: str | None
+    """When the comparison began."""
+    watched_until: str | None
+    """Where the compared records end. While nothing happens, this is up to 15 minutes behind."""
+    side: str
+    """Who runs the job. `there`: it is a shadow. Values: `there`, `taking`, `here`, `giving_back`."""
+    follows: list[str]
+    """The job's parents. It has the status of the worst of them, and is switched with them."""
+    counterpart: dict[str, Any] | None
+    """A job as its old scheduler has it."""
+    move: Move | None
+    """Its switches; null without a counterpart."""
+    machines: list[dict[str, Any]]
+    differences: list[dict[str, Any]]
+    """The newest ones, newest first."""
+    outputs: dict[str, str] | None
+    """The newest that were not the same; null if your roles don't show output."""
+
+
 class ConcurrencyGroup(TypedDict):
     """A concurrency group. Its lists only have the runs of jobs that your roles show."""
 
