@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import fcntl
+import os
 import time
+from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote
@@ -82,23 +85,29 @@ def _locked(path: Path) -> bytes:
 
 
 def _decoded(path: Path) -> object:
-    """Return the JSON value of a file, or a list if it has several. Raises OSError and DumpError."""
-    data = b""
+    """Return the JSON in a file. Raises OSError and DumpError."""
     try:
         with path.open("rb") as file:
-            data = read_bytes(file, MAX_SIZE)
+            return json_in(read_bytes(file, MAX_SIZE), str(path))
+    except ValueError as error:
+        raise DumpError(f"{path}: {error}") from error
+
+
+def json_in(data: bytes, path: str = "") -> object:
+    """Return the JSON value in a file's bytes, or a list if it has several. Raises DumpError."""
+    try:
         if begins_backup(data[:HEAD]):
-            raise ValueError(f"it is {kind_of_bytes(data[:HEAD], str(path))}")
+            raise ValueError(f"it is {kind_of_bytes(data[:HEAD], path)}")
         text = decoded(data)
         try:
             return msgspec.json.decode(text)
         except (msgspec.DecodeError, RecursionError):  # find out where and why
             documents = parse(text, ".json")
     except ValueError as error:
-        kind = "" if data.lstrip()[:1] in (b"[", b"{") else kind_of_bytes(data[:HEAD], str(path))
-        raise DumpError(f"{path}: {f'it is {kind}' if kind else error}") from error
+        kind = "" if data.lstrip()[:1] in (b"[", b"{") else kind_of_bytes(data[:HEAD], path)
+        raise DumpError(f"it is {kind}" if kind else str(error)) from error
     if not documents:
-        raise DumpError(f"{path}: it is empty")
+        raise DumpError("it is empty")
     return documents[0] if len(documents) == 1 else documents
 
 
@@ -106,32 +115,54 @@ def _decoded(path: Path) -> object:
 
 TIMEOUT = 60.0
 """Seconds to wait for an answer. Old versions read their whole store for each list."""
+TOKENS: Final = "DKRON_SOURCE_TOKENS"
+"""The environment variable with the tokens of other clusters: URL=TOKEN, separated by blanks."""
+WITHOUT_URL: Final = (
+    "so nobody can ask that Dkron: import from its URL, or use dkron compare --log and dkron take --by-hand"
+)
+
+
+def connect(url: str, files: Certificates, timeout: float) -> Transport:
+    """Return a connection to another cluster, with the token that the environment has for exactly this URL. `files` are
+    for https. Raises DumpError."""
+    tokens: dict[str, str] = {}
+    for entry in os.environ.get(TOKENS, "").split():
+        place, _, token = entry.partition("=")
+        if not (token and place.startswith(("http://", "https://"))):
+            raise DumpError(f"{TOKENS}: write URL=TOKEN, and separate several with blanks")
+        tokens[place.rstrip("/")] = token
+    try:
+        return Transport(url, tokens.get(url.rstrip("/"), ""), timeout, files)
+    except ValueError as error:
+        raise DumpError(str(error)) from error
+
+
+def token_advice(url: str, error: Refused) -> str:
+    """Return what helps if another cluster has answered 401 or 403."""
+    return f"{url} requires a token that allows this ({error}): set {TOKENS}={url}=TOKEN"
+
+
+def job_path(name: str) -> str:
+    return f"/v1/jobs/{quote(name, safe='')}"
 
 
 def read_server(url: str, files: Certificates, progress: Callable[[int, int], None]) -> Dump:
     """Read all jobs and executions of the server at `url`, with `files` for https. Calls `progress(jobs read, total)`.
     Raises ClientError and DumpError."""
-    try:
-        transport = Transport(url, "", TIMEOUT, files)
-    except ValueError as error:
-        raise DumpError(str(error)) from error
-    try:
+    with closing(connect(url, files, TIMEOUT)) as transport:
         try:
             jobs: object = transport.request("GET", "/v1/jobs")[0]
         except Refused as error:
-            if error.status == 401:
-                fix = "save its answer to GET /v1/jobs in a file, and import that"
-                raise DumpError(f"{url} requires a token, which an import does not send: {fix}") from error
+            if error.status in (401, 403):
+                raise DumpError(token_advice(transport.url, error)) from error
             raise
         names = [str(name) for job in from_documents(jobs).jobs if (name := job.get("name"))]
         executions: dict[str, Any] = {}
         for number, name in enumerate(names, 1):
             try:
-                path = f"/v1/jobs/{quote(name, safe='')}/executions"
+                path = f"{job_path(name)}/executions"
                 executions[name] = transport.request("GET", path, query={"skipped": "true"})[0]  # Dkron ignores it
             except NotFound:  # the job was deleted meanwhile, or has no executions
                 executions[name] = None
             progress(number, len(names))
-        return from_documents(jobs, executions)
-    finally:
-        transport.close()
+        return replace(from_documents(jobs, executions), url=transport.url)

@@ -12,6 +12,8 @@ import msgspec
 
 Json = dict[str, Any]
 
+SWITCHED: Final = "dkronpy_switched"
+"""The key in a job's metadata in Dkron that says when it was taken from there, or given back."""
 
 _WHOLE: Final = ("retries", "success_count", "error_count", "group", "attempt")
 _SWITCHES: Final = ("disabled", "ephemeral", "success")
@@ -36,6 +38,8 @@ class Dump:
 
     jobs: tuple[Json, ...]
     executions: Mapping[str, tuple[Json, ...]]
+    url: str = ""
+    """The server that they were read from, if any."""
 
 
 def dialect_of(job: Json) -> Dialect:
@@ -77,15 +81,20 @@ def from_documents(jobs: object, executions: object = None) -> Dump:
             jobs, executions = both.get("jobs"), executions or both.get("executions")
     if not isinstance(jobs, list):
         raise DumpError("jobs: must be a list of jobs, as in the answer of GET /v1/jobs, or an object with such a list")
+    return Dump(
+        tuple(_checked(job, f"jobs[{index}]") for index, job in enumerate(cast("list[object]", jobs))),
+        executions_in(executions),
+    )
+
+
+def executions_in(executions: object) -> dict[str, tuple[Json, ...]]:
+    """Return executions by job, from {job: [execution, …]} or a list. Raises DumpError."""
     if isinstance(executions, list):
         executions = _by_job(cast("list[object]", executions))
     if executions is not None and not isinstance(executions, dict):
         raise DumpError('executions: must be an object of lists, such as {"job": [execution, …]}')
     listed: Mapping[str, object] = executions or {}
-    return Dump(
-        tuple(_checked(job, f"jobs[{index}]") for index, job in enumerate(cast("list[object]", jobs))),
-        {name: _list(runs, f"executions.{name}") for name, runs in listed.items()},
-    )
+    return {name: _list(runs, f"executions.{name}") for name, runs in listed.items()}
 
 
 def _by_job(executions: list[object]) -> dict[str, list[object]]:

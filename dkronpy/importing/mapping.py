@@ -5,16 +5,18 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from typing import Any, Final, cast
 
 from dkronpy.importing.changes import ChangeKind, ImportChange
 from dkronpy.importing.dkron_schedules import fires, translated
-from dkronpy.importing.dump import Dialect, Dump, Json, dialect_of
+from dkronpy.importing.dump import SWITCHED, Dialect, Dump, Json, dialect_of
 from dkronpy.importing.mapped import Mapped, SourceFires
 from dkronpy.model import executors
 from dkronpy.model.document import written_fields
 from dkronpy.model.job import Job
 from dkronpy.model.member import selects_none
+from dkronpy.model.moving import Counterpart, OldScheduler
 from dkronpy.model.names import name_for
 from dkronpy.model.option_texts import options_as_text
 from dkronpy.model.options import GO_TRUE
@@ -62,6 +64,7 @@ _KEPT: Final = (
 """Keys whose values are copied."""
 _PATTERN: Final = re.compile(r"[\\^$*+?()\[\]{}|]")
 """Marks a tag's value as a regular expression. A dot does not: addresses and versions contain dots."""
+_BASE64: Final = re.compile(r"(?:[A-Za-z0-9+/]{4})*+(?:[A-Za-z0-9+/]{2}[A-Za-z0-9+/=]=)?")
 _OVER: Final = frozenset({"success", "failed", "partially_failed"})
 _SWITCHES: Final = ("shell", "tlsNoVerifyPeer", "tlsInsecureSkipVerify")
 """The options that allow more if they are true."""
@@ -73,12 +76,11 @@ def mapped(dump: Dump, *, now: int) -> list[Mapped]:
     """Return every job with its executions. `now` is in ns."""
     names = frozenset(str(job.get("name")) for job in dump.jobs)
     taken: dict[str, str] = {}
-    jobs: list[Mapped] = []
-    for source in dump.jobs:
+
+    def convert(source: Json) -> Mapped:
         original = str(source.get("name"))
         if is_ours(source):
-            jobs.append(taken_as_is(source, dump.executions.get(original, ())))
-            continue
+            return taken_as_is(source, dump.executions.get(original, ()))
         name, dialect = name_for(original), dialect_of(source)
         try:
             if (other := taken.setdefault(name, original)) != original:
@@ -86,16 +88,22 @@ def mapped(dump: Dump, *, now: int) -> list[Mapped]:
                     f"name: {original!r} and {other!r} would both be named {name!r} here: rename one of them"
                 )
             document, changes = _job(source, dialect, names, now)
-            executions = _executions(dump.executions.get(original, ()), original)
+            executions = executions_of(dump.executions.get(original, ()), original)
             document["status"] = _status(source, dialect, executions)
             source_fires = None if document.get("parent_job") else _source_fires(source, document, dialect)
             schedule = source.get("schedule") or ""
-            jobs.append(
-                Mapped(name, document, "Dkron", "", schedule, executions, tuple(changes), source_fires=source_fires)
-            )
+            return Mapped(name, document, "Dkron", "", schedule, executions, tuple(changes), source_fires=source_fires)
         except ValueError as error:
-            jobs.append(Mapped(name, {}, "Dkron", problem=str(error)))
-    return jobs
+            return Mapped(name, {}, "Dkron", problem=str(error))
+
+    def linked(source: Json) -> Mapped:
+        job = convert(source)
+        if job.problem:
+            return job
+        there = Counterpart(OldScheduler.DKRON, str(source.get("name")), dump.url, schedule=job.schedule)
+        return replace(job, counterpart=there)
+
+    return [*map(linked, dump.jobs)]
 
 
 def _source_fires(source: Json, document: Json, dialect: Dialect) -> SourceFires:
@@ -127,6 +135,8 @@ def _job(source: Json, dialect: Dialect, names: frozenset[str], now: int) -> tup
     name = name_for(original)
     changes: list[ImportChange] = []
     document: Json = {"name": name} | {key: source[key] for key in _KEPT if source.get(key) is not None}
+    if SWITCHED in (metadata := _map(source.get("metadata"), "metadata")):
+        document["metadata"] = {key: value for key, value in metadata.items() if key != SWITCHED}
     if name != original:
         document["displayname"] = document.get("displayname") or original
         document["hash_id"] = original
@@ -234,10 +244,12 @@ def _tags(tags: Mapping[str, str], dialect: Dialect) -> tuple[dict[str, str], li
     return written, changes
 
 
-def _executions(sources: Iterable[Json], job: str) -> tuple[Json, ...]:
+def executions_of(sources: Sequence[Json], job: str) -> tuple[Json, ...]:
     """Return the job's executions. If two have the same group, attempt and node, keep the one that ended last. Dkron's
     list also has executions of jobs whose names only begin with this job's name: skip those."""
     converted: dict[tuple[Any, ...], Json] = {}
+    # Early versions show the output in base64. Later ones show text, but only since 3.1 with an id.
+    encoded = all(_BASE64.fullmatch(str(source.get("output") or "")) for source in sources if "id" not in source)
     for source in sources:
         if source.get("job_name") != job:
             continue
@@ -248,8 +260,7 @@ def _executions(sources: Iterable[Json], job: str) -> tuple[Json, ...]:
             "started_at": source.get("started_at"),
             "finished_at": source.get("finished_at"),
             "success": source.get("success", False),
-            # Executions with an id hold the output as text, older ones in base64.
-            "output" if "id" in source else "output_base64": source.get("output", ""),
+            "output_base64" if encoded and "id" not in source else "output": source.get("output", ""),
         }
         if document["attempt"] != 1 and not document["success"] and _ended(document) < _time(document, "started_at"):
             document["finished_at"] = None  # a running retry still has the end of the attempt before it

@@ -158,7 +158,7 @@ def test_takes_the_jobs_of_another_dkronpy_server_as_they_are(agent: Agent, dkro
 def test_a_source_that_requires_a_token(dkron: Dkron) -> None:
     with serving() as old:
         old.on("GET", "/v1/jobs", problem(401, "a token is needed"))
-        assert "requires a token, which an import does not send" in dkron("import", "dkron", old.url, code=2)
+        assert f"set DKRON_SOURCE_TOKENS={old.url}=TOKEN" in dkron("import", "dkron", old.url, code=2)
 
 
 def test_imports_the_redis_keys_of_dkron_1(agent: Agent, dkron: Dkron, tmp_path: Path) -> None:
