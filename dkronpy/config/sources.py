@@ -51,6 +51,7 @@ OTHER_SUFFIXES = (".hcl", ".properties")
 _OTHER_VARIABLES = frozenset(
     [
         *("DKRON_API_URL", "DKRON_API_TOKEN", "DKRON_API_CA_FILE", "DKRON_API_CERT_FILE", "DKRON_API_KEY_FILE"),
+        "DKRON_SOURCE_TOKENS",
         # Set for every execution, which may start an agent.
         *("DKRON_JOB_NAME", "DKRON_EXECUTION_ID", "DKRON_FIRE_TIME", "DKRON_ATTEMPT", "DKRON_EPOCH"),
         # Settings of django-dkron. Its `run_dkron` passes its environment on to the agent.
