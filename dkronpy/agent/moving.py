@@ -1,35 +1,132 @@
-"""The leader's work on jobs that move here from other schedulers."""
+"""A server's part in moving jobs here from other schedulers."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
-from typing import Any
+import logging
+from collections.abc import Callable, Sequence
+from typing import Final
 
-from dkronpy.catalog.mirror import Versioned
+import msgspec
+from aiohttp import web
+
+from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.leader.commit import Resources
 from dkronpy.leader.questions import OpenQuestions
+from dkronpy.model.member import Member
 from dkronpy.model.records import Epoch
-from dkronpy.moving.asking import Ask, Asker
+from dkronpy.moving.asking import Asker
+from dkronpy.moving.observer import CHANGING, LOOKING, Observer
 from dkronpy.moving.switcher import Switcher
+from dkronpy.rpc.channel import MAX_FRAME, ChannelError, Keys, answer, one_by_one
+from dkronpy.rpc.dialer import Dialer, answered_within
+from dkronpy.rpc.tls import Handler, websocket_handler
 from dkronpy.tasks import needed
+
+log = logging.getLogger(__name__)
+
+PATH: Final = "/lanes/refresh"
+KIND: Final = "refresh"
+WITHIN: Final = LOOKING + 5.0
+"""Seconds that a refresh may take."""
+
+
+class Refreshed(msgspec.Struct, frozen=True):
+    """The leader's reply to a server that wants a look at the old schedulers, and has sent its mirror's revision."""
+
+    lacking: str
+    revision: int
+    """The store has the look's results from this revision on."""
 
 
 class Mover:
-    """A server's part in moving jobs."""
+    """`name` is this server. `leader` returns the name of the leader, if one is known."""
+
+    def __init__(
+        self,
+        name: str,
+        mirror: Mirror,
+        dialer: Dialer,
+        keys: Keys,
+        members: Callable[[], Sequence[Member]],
+        leader: Callable[[], str | None],
+    ) -> None:
+        self._name = name
+        self._mirror = mirror
+        self._dialer = dialer
+        self._keys = keys
+        self._members = members
+        self._leader = leader
+        self._observer: Observer | None = None
+
+    # ---- the leader's tasks
 
     async def lead(self, resources: Resources, epoch: Versioned[Epoch], questions: OpenQuestions) -> None:
         """Do the leader's tasks until cancelled. A standby has none."""
+        if self._mirror.dormant:
+            await asyncio.Event().wait()  # a new role brings a new leader
         ask = Asker(questions, epoch.value.node).ask
-        async with asyncio.TaskGroup() as group:
-            if not resources.mirror.dormant:
-                for task in self._tasks(resources, epoch, ask):
+        self._observer = Observer(self._mirror, resources.catalog.comparisons, ask, resources.members, resources.now)
+        tasks = [self._observer.run, Switcher(resources.catalog, ask, resources.members).run]
+        try:
+            async with asyncio.TaskGroup() as group:
+                for task in tasks:
                     needed(group, task(), task.__qualname__)
-            await asyncio.Event().wait()
+        finally:
+            self._observer = None
 
-    def _tasks(
-        self, resources: Resources, epoch: Versioned[Epoch], ask: Ask
-    ) -> list[Callable[[], Coroutine[Any, Any, object]]]:
-        """Return the tasks, each of which runs until it is cancelled."""
-        del epoch
-        return [Switcher(resources.catalog, ask, resources.members).run]
+    # ---- a look at the old schedulers on request
+
+    async def refresh(self) -> str:
+        """Have the leader look now, and wait until this server knows the results. Return why they are not complete; ""
+        if they are."""
+        if self._mirror.dormant:
+            return "this cluster stands by, and asks no old scheduler"
+        if not self._mirror.moves:
+            return ""
+        name = self._leader()
+        leader = next((member for member in self._members() if member.name == name), None)
+        if leader is None:
+            return "no server leads"
+        try:
+            async with answered_within(WITHIN, too_old="its release can't ask old schedulers: upgrade it"):
+                reply = await self._ask(leader)
+                await self._mirror.reached(reply.revision)
+        except ConnectionError as error:
+            return f"the leader {name} has not asked the old schedulers yet: {error}"
+        return reply.lacking
+
+    async def _ask(self, leader: Member) -> Refreshed:
+        if leader.name == self._name:
+            return await self._look(self._mirror.revision)
+        return await self._dialer.ask(
+            leader.name,
+            leader.tags["rpc_addr"],
+            PATH,
+            self._mirror.revision,
+            kind=KIND,
+            node=self._name,
+            keys=self._keys,
+            reply=Refreshed,
+            longest=MAX_FRAME,
+        )
+
+    async def _look(self, revision: int) -> Refreshed:
+        """Look at the old schedulers of the jobs that the store had at this revision."""
+        await self._mirror.reached(revision)
+        lacking = CHANGING if self._observer is None else await self._observer.refresh()
+        return Refreshed(lacking, self._mirror.revision)
+
+    def handler(self) -> Handler:
+        """Return the handler of `PATH`."""
+
+        async def serve(socket: web.WebSocketResponse) -> None:
+            try:
+                channel = await answer(socket, KIND, self._name, self._keys, int)
+                async with asyncio.timeout(WITHIN + 1), one_by_one(channel) as requests:
+                    async for revision in requests:
+                        channel.send(await self._look(revision))
+            except (ChannelError, OSError) as error:
+                log.debug("a connection about a look at the old schedulers has ended: %s", error)
+
+        return websocket_handler(serve, max_msg_size=MAX_FRAME)

@@ -11,10 +11,9 @@ from typing import Any
 
 from aiohttp import web
 
-from dkronpy.agent import drill
+from dkronpy.agent import drill, moving
 from dkronpy.agent.activity_log import ActivityLog
 from dkronpy.agent.candidacy import Candidacy
-from dkronpy.agent.moving import Mover
 from dkronpy.agent.startup import StartError
 from dkronpy.agent.status import Faults, log_cluster
 from dkronpy.agent.stores import make_history, make_store, store_key, unopened
@@ -144,7 +143,6 @@ class Server:
             catalog.requests,
             self._cluster_time,
         )
-        self._mover = Mover()
         self._failure_log = FailureLog()
         self._rng = random.Random()
         self._term: LeaderTerm | None = None
@@ -161,6 +159,7 @@ class Server:
             claims=claims,
         )
         self.drilled: drill.Drilled
+        self._mover: moving.Mover
 
     async def open(self, stack: AsyncExitStack, dialer: Dialer, faults: Callable[[], Faults]) -> None:
         """Open the store and the history. `faults` are the node's. Raises StartError."""
@@ -169,6 +168,7 @@ class Server:
         stack.callback(self._failure_log.close)
         stack.push_async_callback(self._liaison.close)
         settings = self._settings()
+        self._mover = moving.Mover(settings.node_name, self.mirror, dialer, self._rpc_keys, self._known, self.leader)
         self._successor.check_addresses()
         if self._activity_log is not None:
             self._activity_log.check()
@@ -214,6 +214,7 @@ class Server:
         return {
             election_connections.PATH: election_connections.handler(settings.node_name, keys, self.candidacy.received),
             drill.PATH: self.drilled.handler(),
+            moving.PATH: self._mover.handler(),
             survey.PATH: survey.handler(settings.node_name, keys, reply),
             **({} if self._replicated is None else {replicated.PATH: self._replicated.handler()}),
         }

@@ -1,0 +1,31 @@
+"""/v1/comparisons/refresh: has the leader ask the old schedulers now."""
+
+from __future__ import annotations
+
+import msgspec
+from aiohttp import web
+
+from dkronpy.api.access import needs
+from dkronpy.api.answers import answer
+from dkronpy.api.context import Context
+from dkronpy.model.access import Need
+
+
+class RefreshShape(msgspec.Struct, frozen=True):
+    """How a look at the old schedulers went."""
+
+    lacking: str
+    """Why the comparisons may not be current; empty if they are."""
+
+
+class RefreshRoutes:
+    def __init__(self, context: Context) -> None:
+        self._refresh = context.services.refresh_comparisons
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.post("/v1/comparisons/refresh", self.refresh)]
+
+    @needs(Need.VIEW)
+    async def refresh(self, request: web.Request) -> web.Response:
+        """Viewers may do this: it only brings forward what the leader does anyway, one look at a time."""
+        return answer(request, RefreshShape(await self._refresh()))

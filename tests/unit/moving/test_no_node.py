@@ -1,0 +1,16 @@
+"""What the comparison makes of the observer's note that a job has no node."""
+
+from __future__ import annotations
+
+from dkronpy.comparing.folding import admit
+from dkronpy.model.comparison import ComparisonRecord
+from dkronpy.model.moving import Observation
+from dkronpy.moving.observer import NO_NODE
+
+
+def test_it_is_forgotten_once_there_is_a_node() -> None:
+    record = ComparisonRecord(1)
+    admit(record, Observation("a", problem=NO_NODE), 2, copied=False)
+    assert record.lanes[""].problem == NO_NODE
+    admit(record, Observation("a", 1, 3, node="db1"), 3, copied=False)
+    assert list(record.lanes) == ["db1"]
