@@ -1002,6 +1002,22 @@ paths:
         "421": {$ref: "#/components/responses/Misdirected"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
+  /v1/comparisons/refresh:
+    post:
+      tags: [jobs]
+      operationId: refreshComparisons
+      x-needs: view
+      summary: Have the leader ask the old schedulers now, instead of within 30 seconds.
+      description: Returns when their answers are in the comparisons, or after 15 seconds. Requests at the same time share one look.
+      responses:
+        "200":
+          description: How it went.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Refresh"}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+
   /v1/settings:
     get:
       tags: [cluster]
@@ -6273,6 +6289,12 @@ components:
         external: {type: boolean, description: Whether the job runs elsewhere.}
         run: {$ref: '#/components/schemas/RunInShort'}
         last_line: {type: string, description: The last line of that run's output.}
+    Refresh:
+      type: object
+      description: How a look at the old schedulers went.
+      required: [lacking]
+      properties:
+        lacking: {type: string, description: Why the comparisons may not be current; empty if they are.}
     Retention:
       type: object
       description: How much the history keeps of each job. `null` means no limit.

@@ -330,6 +330,7 @@ class Server:
                 stale_since=lambda: None if self.mirror.healthy else self.mirror.last_change,
                 sources=lambda: [] if self.job_directory is None else [self.job_directory.report],
                 ask_server=self.drilled.ask,
+                refresh_comparisons=self._mover.refresh,
             ),
             self._job_json,
         )

@@ -45,6 +45,7 @@ from dkronpy.api.openapi import DocumentRoutes
 from dkronpy.api.output import OutputRoutes
 from dkronpy.api.overview import OverviewRoutes
 from dkronpy.api.period import PeriodRoutes
+from dkronpy.api.refresh import RefreshRoutes
 from dkronpy.api.requests import MAX_BODY
 from dkronpy.api.restore import RestoreRoutes
 from dkronpy.api.runs import RunRoutes, TriggerRoutes
@@ -103,6 +104,7 @@ def build(services: Services, job_json: JobJson) -> web.Application:
         MoveRoutes(context),
         ComparisonRoutes(context),
         ExplainRoutes(context),
+        RefreshRoutes(context),
         ChangeRoutes(context),
         ActivityRoutes(context),
         RestoreRoutes(context),

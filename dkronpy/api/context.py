@@ -110,6 +110,8 @@ class Services:
     sources: Callable[[], Sequence[SourceReport]]
     ask_server: Callable[[Member, Strike | None], Awaitable[Condition]]
     """Returns a server's condition for a drill, and gives it the strike, if any. Raises ConnectionError."""
+    refresh_comparisons: Callable[[], Awaitable[str]]
+    """Has the leader ask the old schedulers now. Returns why the comparisons may not be current, or ""."""
 
 
 # ---- What the API builds from them.

@@ -219,6 +219,11 @@ class Client:
         """Start no more fires of a job's backfill. Runs in flight continue."""
         return self._ask("DELETE", f"{_job(name)}/backfill")
 
+    def refresh_comparisons(self) -> str:
+        """Have the cluster ask the old schedulers now, and wait for that, at most 15 s. Return why the comparisons may
+        not be current; "" if they are."""
+        return self._ask("POST", "/v1/comparisons/refresh")["lacking"]
+
     def set_counterpart(self, name: str, counterpart: Mapping[str, Any]) -> None:
         """Say where a job's old scheduler has it. The cluster then compares the two."""
         self._ask("PUT", f"{_job(name)}/counterpart", body=dict(counterpart))

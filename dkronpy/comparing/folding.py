@@ -24,6 +24,8 @@ _MAX_TEXT: Final = 300
 def admit(record: ComparisonRecord, seen: Observation, now: int, *, copied: bool) -> bool:
     """Note what an observation says about its scheduler. Return whether its runs are to be folded in. A `copied` one
     comes from a file, and counts for more than a look that has found nothing."""
+    if seen.node and not copied and "" in record.lanes and not record.lanes[""].present:
+        del record.lanes[""]  # it only said that there was no node to ask
     lane = record.lanes.get(seen.node)
     if lane is None and len(record.lanes) >= MAX_LANES:
         record.crowded = True

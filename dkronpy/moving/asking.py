@@ -66,12 +66,13 @@ class Asker:
             second = await self._findings(replace(question, subjects=subjects[half:]))
             return Findings(first.observations + second.observations, first.switched + second.switched)
         changes = question.errand in (Errand.STOP, Errand.RESUME)
+        declined = unanswered if changes else _refused  # it may have begun the switch under other conditions
         try:
             return _read(await self._questions.put(question.node, data, changes=changes), question)
         except NodeRefuses as error:
-            return _refused(question, f"{error}; {WITHOUT_NODES}")
-        except NodeTooOld as error:  # it may have begun a switch with a later release
-            return (unanswered if changes else _refused)(question, str(error))
+            return declined(question, f"{error}; {WITHOUT_NODES}")
+        except NodeTooOld as error:
+            return declined(question, str(error))
         except NotAnswered as error:
             return unanswered(question, str(error))
 

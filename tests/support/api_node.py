@@ -128,6 +128,9 @@ class FakeCluster:
         self.strikes += [] if strike is None else [strike]
         return self.conditions.get(server.name, Condition(100))
 
+    async def refresh(self) -> str:
+        return "" if self.leader_name else "no server leads"
+
 
 @dataclass
 class FakeMessenger:
@@ -232,6 +235,7 @@ async def api_node(
         stale_since=lambda: None if mirror.healthy else SEEN,
         sources=lambda: node.sources,
         ask_server=cluster.ask,
+        refresh_comparisons=cluster.refresh,
     )
     # Not `catalog.run`: its periodic writes would change the store at times that tests can't foresee.
     running = [asyncio.create_task(mirror.run()), asyncio.create_task(catalog.auditor.run())]

@@ -33,6 +33,7 @@ WITHOUT_ACT = {
     "previewRecipients": "changes nothing",
     "previewSchedule": "changes nothing",
     "whatIf": "changes nothing",
+    "refreshComparisons": "only brings forward what the leader does anyway",
     "putRecordOutput": "belongs to a run whose report is recorded",
     "pingWithOutput": "the run itself says when it was reported, and from where",
     "pingSignalWithOutput": "the run itself says when it was reported, and from where",

@@ -183,8 +183,10 @@ async def test_a_node_with_limits_refuses(pair: Pair) -> None:
         "`dkron compare --log` and `dkron take --by-hand` work without that"
     )
     assert (await pair.ask(Errand.OBSERVE, subject("a"), node="")).observations[0].problem == why
-    for errand in set(Errand) - {Errand.OBSERVE}:
+    for errand in (Errand.CHECK_STOP, Errand.CHECK_RESUME):
         assert await pair.ask(errand, subject("a")) == Findings(switched=(Switched("a", refused=why),))
+    for errand in (Errand.STOP, Errand.RESUME):
+        assert await pair.ask(errand, subject("a")) == Findings(switched=(Switched("a", waiting=why),))
 
 
 def test_which_limits_forbid_questions() -> None:
