@@ -164,9 +164,12 @@ class ClockCorrection:
         keys, mirror = self._resources.keys, self._resources.mirror
         while True:
             job, state = mirror.jobs.get(name), _value(mirror.states.get(name))
-            operations: list[Operation] = [Delete(keys.edit(name, old)), Put(keys.edit(name, edit.since), encode(edit))]
-            if job is not None and job.value.since == old:
-                operations.append(Put(keys.job(name), encode(edit.job)))
+            operations: list[Operation] = [
+                Delete(keys.edit(name, old)),
+                Put(keys.edit(name, edit.since), encode(edit.storable)),
+            ]
+            if job is not None and job.value.since == old and edit.job is not None:
+                operations.append(Put(keys.job(name), encode(edit.job.storable)))
             if state is not None and (changed := correction.with_revision(state, old, edit.since)) != state:
                 operations.append(Put(keys.state(name), encode(changed)))
             if await self._commit([Guard(keys.job(name), 0 if job is None else job.revision)], operations):

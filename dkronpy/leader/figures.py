@@ -166,8 +166,8 @@ class FigureKeeper:
         async with self.writing:
             states = {name: self._states[name] for name in names if name in self._states}
             older = await self._history.figures_of(states.keys())
-            dsari_names = {name: self._dsari_name(name) for name in states}
-            new = await asyncio.to_thread(_folded, states, older, dsari_names)
+            jobs = {name: self._jobs.get(name) or Job(name) for name in states}
+            new = await asyncio.to_thread(_folded, states, older, jobs)
             await self._history.write_figures(new)
             self._remember(new, await asyncio.to_thread(_summaries, new, self._quantiles))
             for name in names:
@@ -210,7 +210,7 @@ class FigureKeeper:
 
 
 def _folded(
-    states: Mapping[str, JobState], older: Mapping[str, JobFigures], dsari_names: Mapping[str, str]
+    states: Mapping[str, JobState], older: Mapping[str, JobFigures], jobs: Mapping[str, Job]
 ) -> list[JobFigures]:
     """Return the figures of each job, with recent observations folded into those of the history."""
     folded: list[JobFigures] = []
@@ -226,7 +226,8 @@ def _folded(
         latencies = _fold(name, old.latencies, [latency for _, latency in pairs])
         kept = msgspec.structs.replace(figures, recent=b"")
         counts = state.success_count, state.error_count
-        folded.append(JobFigures(name, *counts, kept, last_of(state), durations, latencies, dsari_names[name]))
+        job = jobs[name]
+        folded.append(JobFigures(name, *counts, kept, last_of(state), durations, latencies, job.dsari_name, job.shadow))
     return folded
 
 

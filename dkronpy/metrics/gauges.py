@@ -57,12 +57,16 @@ class CheckResults(Collector):
             self._found[key] = _Check(execution.group, execution.check.code, ended, figures(output))
 
     def _drop_old(self) -> None:
-        """Drop the results of deleted jobs, and those of nodes on which a job's newest run did not take place."""
+        """Drop the results of deleted jobs and of shadows, and those of nodes on which a job's newest run did not take
+        place."""
         board = self._board()
         self._found = {
             (job, node): check
             for (job, node), check in self._found.items()
-            if board is not None and job in board.jobs and check.run >= board.state(job).status_group
+            if board is not None
+            and job in board.jobs
+            and not board.jobs[job].shadow
+            and check.run >= board.state(job).status_group
         }
 
     def collect(self) -> Iterable[Metric]:
@@ -112,9 +116,13 @@ class LeaderView:
         first = self.board.timeline.head()
         return max(self.now() - first[0], 0) / 1e9 if first is not None else 0
 
+    def counted(self) -> list[str]:
+        """Return the names of the jobs that count in metrics: all but shadows."""
+        return [name for name, job in self.board.jobs.items() if not job.shadow]
+
     def rows(self) -> list[JobRow]:
-        """Return the metrics of all jobs."""
-        return self._figures.rows(self.board.jobs)
+        """Return the metrics of the jobs that count."""
+        return self._figures.rows(self.counted())
 
     def running(self) -> list[RunningRow]:
         """Return the executions in flight."""
@@ -135,7 +143,7 @@ class LeaderGauges(Collector):
         waiting = sum(map(len, board.queue.by_job.values()))
         for name, meaning, value in (
             ("dkron_cursor_lag_seconds", "How long the oldest undecided fire is overdue.", leader.lag),
-            ("dkron_jobs", "Scheduled jobs.", len(board.jobs)),
+            ("dkron_jobs", "Scheduled jobs.", len(leader.counted())),
             ("dkron_queued_executions", "Retries that wait for their time.", len(board.retries)),
             ("dkron_groups_in_flight", "Runs that have not ended.", sum(map(len, board.in_flight.values()))),
             ("dkron_fires_waiting", "Fires that wait for their turn or for a node.", waiting),

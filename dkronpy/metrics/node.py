@@ -12,7 +12,7 @@ from dkronpy import __version__
 from dkronpy.metrics.gauges import CheckResults, LeaderGauges, LeaderView
 from dkronpy.metrics.job_metrics import QUANTILES, JobText
 from dkronpy.metrics.statsd import Statsd
-from dkronpy.model.execution import State
+from dkronpy.model.execution import Reason, State
 from dkronpy.planning.step import Step
 
 LATENESS = (0.005, 0.01, 0.025, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30, 60, 300, 3600)
@@ -115,6 +115,8 @@ class Metrics:
             if notification is not None and notification.ended:
                 self._notifications.labels("sent" if notification.sent else "given_up").inc()
         for execution in step.decided:
+            if execution.reason == Reason.SHADOW:
+                continue
             outcome = "run" if not execution.state.final else execution.state.value
             self.fires.labels(outcome, execution.reason).inc(execution.count)
         for execution, report in step.results:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import islice
+from itertools import islice, pairwise
 
 import msgspec
 
@@ -76,13 +76,14 @@ def _adopt(board: Board, step: Step, name: str, edits: Sequence[Edit]) -> None:
     for edit in edits:
         if edit.restored is not None and (not deletions or edit.since > deletions[-1]):
             state = restored(state, edit.restored)
+    state = _with_shadow(state, [backlog.adopted, *(edit.job for edit in edits)])
     state = msgspec.structs.replace(
         state,
         adopted=since,
         adopting=None,
         decided=max((sweep.to for sweep in board.cursor.sweeps), default=0),
         settled=() if settled is None else settled.since(since),
-        outage=None if newest is None or newest.disabled else state.outage,
+        outage=None if newest is None or newest.disabled or newest.shadow else state.outage,
     )
     if newest is None:
         board.forget(name)
@@ -98,6 +99,19 @@ def _adopt(board: Board, step: Step, name: str, edits: Sequence[Edit]) -> None:
     else:
         del board.backlogs[name]
     step.set_state(board.states, name, state)
+
+
+def _with_shadow(state: JobState, definitions: Sequence[Job | None]) -> JobState:
+    """Return the job's state after these definitions, oldest first, as far as being a shadow matters to it."""
+    for old, new in pairwise(definitions):
+        if old is None or new is None or old.shadow == new.shadow:
+            continue
+        if old.shadow:
+            state = msgspec.structs.replace(state, shadow_until=new.since)
+        if state.figures.changes:  # so that the history's copy is written again, which says whether it is a shadow
+            figures = msgspec.structs.replace(state.figures, changes=state.figures.changes + 1)
+            state = msgspec.structs.replace(state, figures=figures)
+    return state
 
 
 def _conditions(job: Job | None) -> object:

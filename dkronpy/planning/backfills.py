@@ -38,6 +38,8 @@ class LeftOut(StrEnum):
     """The leader has not decided it yet."""
     FORGOTTEN = "forgotten"
     """It was decided, but its record is no longer kept, so it may have run."""
+    SHADOW = "shadow"
+    """The job was a shadow, so another scheduler may have run it."""
 
 
 class TooManyFires(Exception):
@@ -127,20 +129,26 @@ class _Known:
             return LeftOut.SUCCEEDED
         if runs:
             return None if policy is BackfillPolicy.FAILED else LeftOut.FAILED
+        then = self._definition(fire)
+        if then is not None and then.shadow:
+            return LeftOut.SHADOW
         if fire in self._idle or _within(fire, self._idle_ranges):
             return None
         backfilled = _within(fire, self._past.backfilled)
-        return LeftOut.FORGOTTEN if backfilled or self._existed(fire) else None
+        return LeftOut.FORGOTTEN if backfilled or self._existed(then, fire) else None
 
-    def _existed(self, fire: int) -> bool:
-        """Return whether the definition at that time had this fire. If so it was decided, even without a record."""
+    def _definition(self, fire: int) -> Job | None:
+        """Return the job's definition at the time of a fire."""
         index = bisect_left(self._since, fire) - 1
-        job = self._past.edits[index].job if index >= 0 else None
+        return self._past.edits[index].job if index >= 0 else None
+
+    def _existed(self, job: Job | None, fire: int) -> bool:
+        """Return whether the definition at that time had this fire. If so it was decided, even without a record."""
         if job is None:
             return False
-        if index not in self._schedules:
-            self._schedules[index] = readable_schedule(job)
-        schedule = self._schedules[index]
+        if job.since not in self._schedules:
+            self._schedules[job.since] = readable_schedule(job)
+        schedule = self._schedules[job.since]
         return schedule is not None and next_fire(job, schedule, fire - 1) == fire
 
 
@@ -170,7 +178,7 @@ def start_backfills(board: Board, step: Step, now: int) -> None:
         state = board.state(name)
         progress = was = progress_of(wanted, state)
         in_flight = _in_flight(board, name)
-        total = 0 if wanted.cancelled else len(wanted.fires)
+        total = 0 if wanted.cancelled or job.shadow else len(wanted.fires)
         while progress.started < total and in_flight < wanted.parallel and step.room(3) and _can_start(board, job):
             fire = wanted.fires[progress.started]
             decision = Decision(

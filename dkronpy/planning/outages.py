@@ -41,6 +41,8 @@ def failing(
     count: int = 1,
 ) -> JobState:
     """Return the job's state with a problem of one run, or of `count` fires. It begins an outage or continues one."""
+    if is_silent(board, job):
+        return state
     outbox, old, now = board.outbox, state.outage, board.now
     if old is None or (old.ended and not is_pending(old, outbox.notified)):
         outage = Outage(problem, since, outbox.due(now), group, group, count, node, detail, noticed=now)
@@ -53,6 +55,13 @@ def failing(
             outage = msgspec.structs.replace(outage, problem=problem, node=node, detail=detail, due=due)
             outbox.add(job, now)
     return msgspec.structs.replace(state, outage=outage)
+
+
+def is_silent(board: Board, name: str) -> bool:
+    """Whether nobody hears of a job's problems, because it is a shadow. While it has edits, the problem may be that of
+    a later definition; adopting a shadow ends the outage anyway."""
+    job, backlog = board.jobs.get(name), board.backlogs.get(name)
+    return job is not None and job.shadow and not (backlog is not None and backlog.edits)
 
 
 def covers(outage: Outage | None, problem: Problem, node: str = "") -> bool:

@@ -11,7 +11,7 @@ from dkronpy.model.notification import DAY, Problem
 from dkronpy.model.units import SECOND, format_duration, whole_seconds
 from dkronpy.planning.board import Board
 from dkronpy.planning.counters import KNOWN
-from dkronpy.planning.outages import away_node, covers, failing
+from dkronpy.planning.outages import away_node, covers, failing, is_silent
 from dkronpy.planning.run import Run
 from dkronpy.planning.step import Step
 
@@ -35,7 +35,7 @@ def find_overdue(board: Board, step: Step, now: int) -> None:
     for run in _open_runs(board):
         for execution in run.executions.values():
             job = None if execution.state.final else board.job_of(execution)
-            if job is None or (paused and execution.state is not State.RUNNING):
+            if job is None or is_silent(board, job.name) or (paused and execution.state is not State.RUNNING):
                 continue
             state = board.state(job.name)
             overdue = _overdue(board, job, state, execution, now)

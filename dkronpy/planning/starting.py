@@ -50,7 +50,7 @@ def start(board: Board, step: Step, decision: Decision, now: int) -> None:
         last=decision.last,
         count=decision.count,
     )
-    if job.shadow:
+    if job.shadow and decision.reason is not Reason.CANCELLED:
         _skip(board, step, decided, _in_shadow(board, job, decided, decision.reason))
         return
     if job.executor == EXTERNAL:
@@ -95,6 +95,8 @@ def _in_shadow(board: Board, job: Job, decided: Execution, reason: Reason | None
     """Return what is recorded instead of a run that another scheduler starts. `reason` would keep it from running."""
     if reason is not None:
         return Blocker(Reason.SHADOW, Obstacle(otherwise=reason))
+    if job.external:
+        return Blocker(Reason.SHADOW)
     nodes, missing = find_nodes(board, job, decided)
     return Blocker(
         Reason.SHADOW, Obstacle(nodes=tuple(nodes)) if missing is None else Obstacle(otherwise=missing.reason)

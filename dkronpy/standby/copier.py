@@ -143,8 +143,8 @@ class Copier(Writer):
             before = max((edit.since for edit in await self._jobs.edits(new.name)), default=0)
         job = replace(new, since=max(new.since, before + 1))
         return [
-            Put(self._keys.job(job.name), encode(job)),
-            Put(self._keys.edit(job.name, job.since), encode(Edit(job.since, BY, job))),
+            Put(self._keys.job(job.name), encode(job.storable)),
+            Put(self._keys.edit(job.name, job.since), encode(Edit(job.since, BY, job).storable)),
         ]
 
     async def _delete_jobs(self, *, keep: Collection[str]) -> None:

@@ -146,7 +146,7 @@ class OverdueFires:
                 self._exclusions = Exclusions({name: record.value for name, record in self._mirror.calendars.items()})
                 return
             job = self._mirror.jobs.get(name)
-            fire = None if job is None else self._due(job, now - LATE)
+            fire = None if job is None or job.value.shadow else self._due(job, now - LATE)
             if job is None or fire is None:
                 continue
             decided = self._is_decided(job.value, fire)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import json
 from collections.abc import AsyncGenerator
 from dataclasses import dataclass
 from pathlib import Path
@@ -109,6 +110,19 @@ async def test_the_copy_has_what_jobs_need_and_follows_deletions(regions: Region
     await regions.send("POST", "/v1/jobs", job("z"))
     await regions.copy()
     assert [edit.job is None for edit in await west.catalog.jobs.edits("z")] == [False, True, False]
+
+
+async def test_earlier_releases_find_the_copy_of_a_shadow_disabled(regions: Regions) -> None:
+    await regions.send("POST", "/v1/jobs", job("a", shadow=True))
+    assert json.loads((await regions.bulletin()).records["jobs/a"])["disabled"] is True
+    await regions.copy()
+    west = regions.west
+    copy = west.mirror.jobs["a"].value
+    assert (copy.shadow, copy.disabled) == (True, False)
+    for key in (west.keys.job("a"), west.keys.edit("a", copy.since)):
+        entry = await west.store.get(key)
+        assert entry is not None
+        assert b'"disabled":true' in entry.value
 
 
 async def test_secrets_are_copied_only_if_a_key_opens_them(regions: Regions) -> None:

@@ -19,7 +19,7 @@ from dkronpy.gossip.codec.messages import Address
 from dkronpy.gossip.files import GossipFiles, Remembered
 from dkronpy.model.job import Job
 from dkronpy.model.member import EXECUTORS, Member, MemberStatus
-from dkronpy.model.untagged import ANY_SERVER
+from dkronpy.model.untagged import ANY_SERVER, multiplied
 from dkronpy.store.contract import Store
 from tests.support.memory_store import MemoryData
 from tests.unit.catalog.server import server
@@ -146,3 +146,8 @@ def test_only_a_server_with_its_own_store_that_remembers_nobody_was_alone(tmp_pa
     assert not was_alone(Backend.ETCD, tmp_path)
     GossipFiles(tmp_path / "gossip").save(Remembered({"a1": Address("10.0.1.1", 8946)}))
     assert not was_alone(Backend.EMBEDDED, tmp_path)
+
+
+def test_a_shadow_does_not_run_more_than_once() -> None:
+    nodes = [Member(name, "127.0.0.1", 1, {}) for name in ("a", "b")]
+    assert multiplied([Job("job", executor="shell"), Job("shadow", executor="shell", shadow=True)], nodes) == ["job"]

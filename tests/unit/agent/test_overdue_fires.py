@@ -73,6 +73,10 @@ async def test_finds_a_fire_that_the_leader_has_left_out() -> None:
     assert await follower.until(FIRE + 20 * MINUTE) == {}, "a new leader is not to blame"
 
 
+async def test_a_shadow_raises_no_alarm() -> None:
+    assert await Follower(shadow=True).until(FIRE + 10 * MINUTE) == {}
+
+
 async def test_finds_an_edit_that_the_leader_ignores() -> None:
     follower = Follower()
     follower.state(adopted=1)

@@ -7,13 +7,15 @@ import itertools
 import zlib
 from collections.abc import Sequence
 
+import pytest
 from fastdigest import TDigest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from dkronpy.exporter import Exporter
 from dkronpy.history.contract import HistoryError
 from dkronpy.leader.figures import ENOUGH, FigureKeeper
-from dkronpy.metrics.job_metrics import QUANTILES, quantiles_among
+from dkronpy.metrics.job_metrics import QUANTILES, JobText, quantiles_among
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.figures import MAX_RECENT, JobFigures
 from dkronpy.model.job import Hash, Job, JobState, last_of
@@ -43,10 +45,10 @@ class History(MemoryHistory):
 class Term:
     """One leader's statistics, and what it knows to be stored."""
 
-    def __init__(self, history: History, state: JobState) -> None:
+    def __init__(self, history: History, state: JobState, job: Job = JOB) -> None:
         self.folded: dict[str, Folded] = {}
         self._history = history
-        self.keeper = FigureKeeper(history, QUANTILES, {"job": JOB}, {"job": state}, self.folded.__setitem__)
+        self.keeper = FigureKeeper(history, QUANTILES, {"job": job}, {"job": state}, self.folded.__setitem__)
 
     async def work(self) -> None:
         """Let the keeper finish its work, or try a few times while the history is broken."""
@@ -147,6 +149,15 @@ async def _happens(events: list[int | str]) -> None:
         (middle,) = quantiles_among(expected, [0.5])
         assert abs(row.values[0][2] - middle) <= 0.01 * len(expected)
     assert state.figures.run_time == sum(expected) * SECOND
+
+
+@pytest.mark.parametrize("shadow", [False, True])
+async def test_the_exporter_leaves_out_shadows(shadow: bool) -> None:
+    history = History()
+    await history.open()
+    await Term(history, counted(JobState(), ended(1), (0, 0)), Job("job", shadow=shadow)).work()
+    text = await Exporter(history, JobText(QUANTILES), cache_time=0).exposition()
+    assert (b'job_name="job"' in text) is not shadow
 
 
 def test_folded_observations_are_dropped_and_others_kept_up_to_a_limit() -> None:

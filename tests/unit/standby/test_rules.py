@@ -148,6 +148,7 @@ def test_jobs_that_would_run_differently_are_named() -> None:
         Job("web", tags={"role": "web:1"}, timezone="UTC"),
         Job("db", tags={"role": "db"}),
         Job("off", tags={"role": "db"}, disabled=True),
+        Job("shadow", tags={"role": "db"}, shadow=True),
     ]
     assert rules.unfit(jobs, nodes, "UTC", "UTC") == ["no node here has the tags and the executor of db"]
     assert rules.unfit(jobs, nodes, "UTC", "Asia/Tokyo")[1].endswith("give a timezone to db")
