@@ -191,10 +191,13 @@ class ChangeRoutes:
 
 
 def changes(edits: Sequence[Edit]) -> list[ChangeShape]:
-    """Return what each edit changed, newest first; `edits` are oldest first."""
+    """Return what each edit changed, newest first; `edits` are oldest first. The revisions inside a switch between
+    two schedulers are left out, so that it shows as one change."""
     shapes: list[ChangeShape] = []
     before: dict[str, Any] | None = None
     for edit in edits:
+        if edit.job is not None and edit.job.handover is not None:
+            continue
         after = None if edit.job is None else edit.job.document()
         if before is None and after is None:
             continue

@@ -12,9 +12,9 @@ from multidict import CIMultiDict
 
 from dkronpy.catalog.external_runs import PingNotFound
 from dkronpy.catalog.writing import (
+    CannotStart,
     EditConflict,
     HasDependents,
-    IsExternal,
     JobError,
     JobNotFound,
     NameTaken,
@@ -129,7 +129,7 @@ def problem(error: Exception) -> Problem:
             return Problem(400, str(error), error.errors)
         case JobNotFound() | PingNotFound():
             return Problem(404, str(error))
-        case HasDependents() | NameTaken() | Owned() | RunsHere() | IsExternal() | WrongSide():
+        case HasDependents() | NameTaken() | Owned() | RunsHere() | CannotStart() | WrongSide():
             return Problem(409, str(error), [(error.field, str(error))])
         case EditConflict():
             return Problem(412, str(error))

@@ -18,7 +18,7 @@ from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import Timestamp, time_or_null
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.mirror import Versioned
-from dkronpy.catalog.writing import IsExternal
+from dkronpy.catalog.writing import check_startable
 from dkronpy.history.contract import Query
 from dkronpy.model.access import Need
 from dkronpy.model.document import Document
@@ -143,8 +143,7 @@ class BackfillRoutes:
         there, old = self._mirror.backfills.get(name), self._newest(job.value)
         now = self._services.now()
         spec, start, end = _parse({**await json_object(request), "timezone": job.value.timezone}, now)
-        if job.value.external:
-            raise IsExternal(name)
+        check_startable(job.value)
         if job.value.dependency is not None:
             raise Problem(409, f"job {name!r} runs after other jobs and has no fires of its own: backfill its parents")
         before: tuple[tuple[int, int], ...] = ()

@@ -12,6 +12,7 @@ from dkronpy import __version__
 from dkronpy.api.access import EVERYBODY, by, caller, needs
 from dkronpy.api.answers import Problem, answer, invalid
 from dkronpy.api.context import Context, Keyring
+from dkronpy.api.definitions import servers_before_shadows
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import MemberShape, Timestamp, member_shape, one_of, pause_shape, time_or_null
 from dkronpy.config.values import parse_key
@@ -36,7 +37,8 @@ class IndexShape(msgspec.Struct, frozen=True):
     """A summary of the node. All values are strings, as Dkron's clients expect."""
 
     agent: dict[str, str]
-    """The server's name and version, its store, and the time zone of jobs that have none."""
+    """The server's name and version, its store, the time zone of jobs that have none, and whether all servers know
+    `shadows`."""
     serf: dict[str, str]
     tags: dict[str, str]
 
@@ -133,6 +135,7 @@ class ClusterRoutes:
             "timezone": local_zone(),
             "backend": str(settings.backend),
             "backend_status": "200" if self._services.mirror.healthy else "503",
+            "shadows": "false" if servers_before_shadows(members) else "true",
         }
         serf = {
             "members": str(len(members)),

@@ -9,8 +9,9 @@ from typing import Any, Final, cast
 
 import msgspec
 
+from dkronpy import __version__
 from dkronpy.catalog.job_names import other_name
-from dkronpy.catalog.jobs import MAX_ANCESTORS, MAX_DEPENDENTS
+from dkronpy.catalog.jobs import MAX_ANCESTORS, MAX_DEPENDENTS, kept_shadow
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.writing import JobError
 from dkronpy.model import executors
@@ -19,7 +20,7 @@ from dkronpy.model.dependency import LoopError, ancestors, generations
 from dkronpy.model.environment import OPTIONS, env_mistakes, parse_environment, secrets_in
 from dkronpy.model.fields import SpecError
 from dkronpy.model.job import Job, parse_job
-from dkronpy.model.member import selects_none, split_count
+from dkronpy.model.member import Member, selects_none, split_count
 from dkronpy.model.notification import OWNER
 from dkronpy.model.options import OptionType, boolean, option_types
 from dkronpy.model.processors import PROCESSORS, check
@@ -29,6 +30,7 @@ from dkronpy.model.units import parse_bytes
 from dkronpy.planning.exclusions import blackout_spans
 from dkronpy.planning.fires import compiled, first_after
 from dkronpy.planning.leniency import lenient, with_plain_keys
+from dkronpy.planning.targeting import expected
 from dkronpy.schedule import Schedule, ScheduleError
 from dkronpy.schedule.mistakes import schedule_mistakes
 from dkronpy.schedule.zones import with_offsets
@@ -40,6 +42,8 @@ MAX_JOB: Final = 128_000
 """The most bytes in a stored definition. Its commit contains it twice: as the job and as the edit."""
 LEAST_MEMORY: Final = 1 << 20
 """A `mem_limit` (bytes) below this is probably meant in megabytes."""
+_BEFORE_SHADOWS: Final = frozenset({"0.1.0", "0.2.0"}) - {__version__}
+"""The releases that ignore the field `shadow` in a request."""
 
 
 def checked_job(
@@ -51,6 +55,7 @@ def checked_job(
     channels: Container[str] | None = None,
     secrets: Container[str] | None = None,
     parents: Callable[[Job], Iterable[JobError]] = lambda _: (),
+    members: Callable[[], Iterable[Member]] = tuple,
     restoring: bool = False,
     tolerant: bool = False,
 ) -> Job:
@@ -60,6 +65,8 @@ def checked_job(
     `channels` or `secrets` are given, the job may only name these. `parents` returns what is wrong with the job's
     parents. Processors and the executor's options must be valid, except those of `old`. If `tolerant`, as for a
     request to Dkron, only the processors of packages must, and the executor only if the job has options for it.
+    Without the field `shadow`, the job keeps that of `old`. It only becomes a shadow if the servers among the `members`
+    know what that is.
 
     When `restoring` a backup or another system's job, everything that Dkron could store is taken (`lenient`), even if
     its runs will fail. Only an unknown executor is not.
@@ -80,6 +87,8 @@ def checked_job(
         if secrets is not None:
             yield from ((field, no_secret(name)) for field, name in used_by(job) if name not in secrets)
         yield from ((error.field, str(error)) for error in parents(job))
+        if job.shadow and not (old is not None and old.shadow) and (names := servers_before_shadows(members())):
+            yield "shadow", f"servers of an earlier release don't know shadows: upgrade {', '.join(names)} first"
         if job.processors and not restoring:
             changed = {n: new for n, new in job.processors.items() if old is None or old.processors.get(n) != new}
             yield from check({n: new for n, new in changed.items() if not tolerant or n in PROCESSORS.known})
@@ -92,7 +101,18 @@ def checked_job(
     job = parse_job(data, further)
     if len(msgspec.json.encode(job)) > MAX_JOB:
         raise SpecError([("", f"the job is too large: at most {MAX_JOB} bytes are allowed")])
-    return job
+    return job if names_shadow(data) else kept_shadow(job, old)
+
+
+def names_shadow(data: object) -> bool:
+    """Whether a job's decoded JSON object says if the job is a shadow."""
+    return isinstance(data, dict) and data.get("shadow") is not None
+
+
+def servers_before_shadows(members: Iterable[Member]) -> list[str]:
+    """Return the names of the servers that would take a shadow for a job to run. Those that may come back count."""
+    servers = expected({"dkron_server": "true"}, members)
+    return [server.name for server in servers if server.tags.get("dkron_version") in _BEFORE_SHADOWS]
 
 
 def _executor_errors(job: Job, old: Job | None, *, tolerant: bool, restoring: bool) -> executors.Problems:

@@ -273,7 +273,7 @@ class DrillRoutes:
 
     def _fires(self, job: Job, since: int, until: int) -> Iterator[int]:
         """Yield the fires in (since, until] that the cluster has to start by the job's present definition."""
-        schedule = None if job.external or job.ephemeral else readable_schedule(job)
+        schedule = None if job.external or job.ephemeral or job.shadow else readable_schedule(job)
         fire = max(since, job.since)
         while schedule is not None and (fire := next_fire(job, schedule, fire)) is not None and fire <= until:
             if self._context.exclusions.at(job, fire) is None:

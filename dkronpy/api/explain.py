@@ -116,7 +116,9 @@ class ExplainRoutes:
         told = self._told(name, edits, moment, now, show)
         due = moment.fire or (moment.executions[0].fire if moment.executions else None)
         asked = self._asked(name, moment, show)
-        if asked and told.verdict is Verdict.NO_FIRE:
+        if asked and told.verdict is Verdict.NO_FIRE and stored.value.shadow:
+            told = Told(Verdict.WILL_NOT_RUN, f"it will not run, although {asked}, because the job is a shadow")
+        elif asked and told.verdict is Verdict.NO_FIRE:
             told = Told(Verdict.WILL_RUN, f"it will run, because {asked}")
         elif asked:
             told = told._replace(more=f"{told.more} In addition, {asked}.".strip())
@@ -215,6 +217,10 @@ class ExplainRoutes:
 
     def _to_come(self, job: Job, fire: int, show: Clock) -> Told:
         """Predict from the current state whether a future fire will run."""
+        if job.shadow:
+            return Told(
+                Verdict.WILL_NOT_RUN, "it will not run, because the job is a shadow", self._otherwise(job, fire, show)
+            )
         mirror = self._mirror
         state = state_of(mirror, job.name)
         members = self._services.cluster.members()
@@ -242,6 +248,11 @@ class ExplainRoutes:
                 Verdict.WILL_RUN, words, f"If the current run is still running then, {_OVERLAPS[job.concurrency]}."
             )
         return Told(Verdict.WILL_RUN, words)
+
+    def _otherwise(self, shadow: Job, fire: int, show: Clock) -> str:
+        """Say what would become of a future fire if the job were no shadow."""
+        told = self._to_come(msgspec.structs.replace(shadow, shadow=False), fire, show)
+        return f"Otherwise {told.words.replace(' will ', ' would ', 1)}."
 
     def _unrecorded(self, job: Job, fire: int) -> Told:
         """Explain a past fire that has no record."""

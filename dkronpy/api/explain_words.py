@@ -201,6 +201,8 @@ def no_fire(job: Job, edits: Sequence[Edit], start: int, end: int, now: int, sho
         return f"the job {was} disabled, because it was removed from {job.removed_from} on {show(job.since)}"
     if job.disabled:
         return f"the job {was} disabled{_disabled_by(edits, show)}"
+    if job.waits:
+        return f"the job {was} being switched between two schedulers, and its fires wait{'ed' * (end <= now)} for that"
     return f"no run {was} due. {_timing(job, start, end, show)}{_dropped(edits, start, end, show)}"
 
 

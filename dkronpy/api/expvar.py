@@ -64,9 +64,9 @@ class ExpvarRoutes:
 
 
 def _entry(job: Job) -> str:
-    """Return a job's line as Dkron writes it; "" if it is disabled or has no schedule."""
+    """Return a job's line as Dkron writes it; "" if it is disabled, is a shadow or has no schedule."""
     schedules = "; ".join(text for text in (job.schedule, *(entry.schedule for entry in job.schedules)) if text)
-    if job.disabled or not schedules:
+    if job.disabled or job.shadow or not schedules:
         return ""
     tags = " ".join(f"{key}:{value}" for key, value in sorted(job.tags.items()))
     return f"Job: {job.name}, scheduled at: {schedules}, tags:map[{tags}]"

@@ -17,6 +17,7 @@ from dkronpy.api.context import Context
 from dkronpy.api.requests import switch
 from dkronpy.catalog.job_names import open_runs, state_of
 from dkronpy.catalog.mirror import Mirror, Versioned
+from dkronpy.catalog.moves import move_of
 from dkronpy.model.access import Need
 from dkronpy.model.job import Job, JobStatus
 
@@ -101,6 +102,10 @@ def _states(request: web.Request, mirror: Mirror) -> list[_Test]:
         tests.append(lambda job: state_of(mirror, job.name).status is status)
     if (disabled := switch(request, "disabled")) is not None:
         tests.append(lambda job: job.disabled is disabled)
+    if (shadow := switch(request, "shadow")) is not None:
+        tests.append(lambda job: job.shadow is shadow)
+    if (counterpart := switch(request, "counterpart")) is not None:
+        tests.append(lambda job: (move_of(mirror, job.name) is not None) is counterpart)
     if (outage := switch(request, "outage")) is not None:
         tests.append(lambda job: (job.name in mirror.outages) is outage)
     for parameter, waits in (("running", False), ("waiting", True)):

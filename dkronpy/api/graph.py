@@ -47,6 +47,7 @@ class GraphJobShape(msgspec.Struct, frozen=True):
     require: Require | None
     window: str | None
     children: list[str]
+    shadow: bool
     check: CheckResult | UnsetType = UNSET
     """Not sent: the job itself has it."""
 
@@ -115,6 +116,7 @@ class GraphRoutes:
             require=None if dependency is None else dependency.require,
             window=None if dependency is None else format_duration(dependency.window),
             children=sorted(self._children(job.name, visibility)),
+            shadow=job.shadow,
         )
 
 

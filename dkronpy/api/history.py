@@ -17,7 +17,7 @@ from dkronpy.catalog.job_names import job_name
 from dkronpy.history.contract import Query
 from dkronpy.leader.upkeep import retention_of
 from dkronpy.model.access import Need
-from dkronpy.model.execution import Execution, execution_id
+from dkronpy.model.execution import Execution, Reason, execution_id
 from dkronpy.model.retention import MOST_RUNS, NO_LIMIT
 
 # ---- Compact lists of executions for charts: the latest of several jobs, and the history of one job.
@@ -92,11 +92,12 @@ class HistoryRoutes:
 
     @needs(Need.VIEW)
     async def of_job(self, request: web.Request) -> web.Response:
-        """Return the job's latest executions as columns, newest first."""
+        """Return the job's latest executions as columns, newest first, without the fires of a shadow."""
         name = self._context.job(request.match_info["job"]).value.name
         limit = integer(request, "limit", 2000, least=1, most=MAX_RUNS)
         executions, complete = await self._executions.newest(Query(job=name), limit)
-        response = answer(request, _columns(executions, more=not complete))
+        counted = [execution for execution in executions if execution.reason != Reason.SHADOW]
+        response = answer(request, _columns(counted, more=not complete))
         response.enable_compression()
         return response
 

@@ -92,8 +92,9 @@ class JobJson:
         return view.next
 
     async def upcoming(self) -> list[tuple[int, str]]:
-        """Return the next fire of each job that has one, as (time, job)."""
-        return [(next, stored.value.name) async for stored in unhurried(self.jobs()) if (next := self.next(stored))]
+        """Return the next fire of each job that has one and is no shadow, as (time, job)."""
+        jobs = (stored for stored in self.jobs() if not stored.value.shadow)
+        return [(next, stored.value.name) async for stored in unhurried(jobs) if (next := self.next(stored))]
 
     def jobs(self) -> list[Versioned[Job]]:
         """Return all jobs, sorted by name."""

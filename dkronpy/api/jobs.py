@@ -14,7 +14,7 @@ from aiohttp import web
 from dkronpy.api.access import by, check_environment, needs, writable
 from dkronpy.api.answers import FieldError, answer_bytes, encode, invalid
 from dkronpy.api.context import Context
-from dkronpy.api.definitions import checked_job, merged, name_in, warnings_of
+from dkronpy.api.definitions import checked_job, merged, name_in, names_shadow, warnings_of
 from dkronpy.api.folders import folders_by, selected
 from dkronpy.api.job_json import NEVER, unhurried
 from dkronpy.api.requests import (
@@ -180,6 +180,7 @@ class JobRoutes:
             expect=expect,
             run=run,
             take=take,
+            keep_shadow=not names_shadow(data),
             check=lambda current: current is old or writable(request, current, job),
         )
         warnings = _warnings(written, data, notes + amended)
@@ -196,6 +197,7 @@ class JobRoutes:
             channels=self._mirror.channels,
             secrets=self._context.usable_secrets(request),
             parents=lambda job: parent_errors(self._mirror, job, self._context.visibility(request).sees_parent),
+            members=self._context.services.cluster.members,
         )
         try:
             return checked(data), []

@@ -16,7 +16,7 @@ from dkronpy.catalog.mirror import Change, Mirror
 from dkronpy.history.contract import History, Query
 from dkronpy.history.rules import deleted
 from dkronpy.model.access import Need
-from dkronpy.model.execution import Execution, State
+from dkronpy.model.execution import Execution, Reason, State
 from dkronpy.model.units import SECOND
 
 MINUTES: Final = 1440
@@ -62,6 +62,7 @@ class LastDay:
         now: Callable[[], int],
         visibility: Visibility | None = None,
     ) -> None:
+        self._jobs = mirror.jobs
         self._history = history
         self._deleted_jobs = deleted_jobs
         self._now = now
@@ -111,10 +112,14 @@ class LastDay:
         return sum(minute.due_success for minute in minutes), max((minute.due_late for minute in minutes), default=-1)
 
     def problems(self) -> list[Execution]:
-        """Return the newest failed or missed execution of each job in the last day, newest first."""
+        """Return the newest failed or missed execution of each job in the last day, newest first. Shadows have none."""
         oldest = self._now() - MINUTES * MINUTE
         recent = [execution for execution in self._problems.values() if _end(execution) >= oldest]
-        return sorted(recent, key=_end, reverse=True)
+        return sorted((run for run in recent if not self._is_shadow(run.job)), key=_end, reverse=True)
+
+    def _is_shadow(self, name: str) -> bool:
+        job = self._jobs.get(name)
+        return job is not None and job.value.shadow
 
     def _kept(self, number: int) -> Minute:
         slot = self._ring[number % _KEPT]
@@ -131,8 +136,12 @@ class LastDay:
                 self._ended(execution, deleted_until.get(execution.job))
 
     async def _found(self, began: int) -> list[Execution]:
-        """Return the executions of the day before `began` (ns)."""
-        query = Query(since=began - MINUTES * MINUTE, jobs=None if self._visibility is None else self._visibility.names)
+        """Return the executions of the day before `began` (ns), without those of shadows: they would crowd out the
+        others."""
+        jobs = None if self._visibility is None else self._visibility.names
+        if shadows := {name for name, job in self._jobs.items() if job.value.shadow}:
+            jobs = frozenset(self._jobs if jobs is None else jobs) - shadows
+        query = Query(since=began - MINUTES * MINUTE, jobs=jobs)
         executions: list[Execution] = []
         cursor: str | None = None
         while len(executions) < _MAX_READ:
@@ -184,7 +193,7 @@ class LastDay:
             due.due_success += 1
         end = _end(execution)
         minute = self._at(end)
-        if minute is None:
+        if minute is None or execution.reason == Reason.SHADOW:
             return
         match execution.state:
             case State.SUCCESS:

@@ -110,6 +110,8 @@ class JobCountsShape(msgspec.Struct, frozen=True):
     disabled: int
     failing: int
     in_outage: int
+    shadow: int
+    """Shadows count in `total` and `disabled`, but in no other figure."""
 
 
 class InFlightCountsShape(msgspec.Struct, frozen=True):
@@ -292,11 +294,13 @@ class OverviewRoutes:
     def _jobs(self, visibility: Visibility) -> JobCountsShape:
         failing = (JobStatus.FAILED, JobStatus.PARTIALLY_FAILED)
         jobs, states = visibility.jobs, self._mirror.states
+        failed = (name for name, entry in states.items() if entry.value.status in failing)
         return JobCountsShape(
             total=len(jobs),
             disabled=sum(entry.value.disabled for entry in jobs.values()),
-            failing=sum(entry.value.status in failing for name, entry in states.items() if name in jobs),
+            failing=sum(not jobs[name].value.shadow for name in failed if name in jobs),
             in_outage=len(visibility.outages),
+            shadow=sum(entry.value.shadow for entry in jobs.values()),
         )
 
     def _outages(self, visibility: Visibility) -> list[OutageShape]:

@@ -111,7 +111,11 @@ class Troubles:
             if run is not None:
                 bad.setdefault(name, [run])
         jobs = visibility.jobs
-        candidates = [runs for name, runs in bad.items() if name in jobs and name not in self._mirror.outages]
+        candidates = [
+            runs
+            for name, runs in bad.items()
+            if name in jobs and not jobs[name].value.shadow and name not in self._mirror.outages
+        ]
         latest = heapq.nlargest(SHOWN, candidates, key=lambda runs: runs[0].group)
         shown = [run for run in await asyncio.gather(*map(self._last_failure, latest)) if run is not None]
         times = await asyncio.gather(*map(self._recovery, shown))
@@ -216,7 +220,7 @@ class PeriodRoutes:
     def __init__(self, context: Context, last_days: PerVisibility[LastDay]) -> None:
         self._context = context
         self._now = context.services.now
-        self._counter = PeriodCounter(context.services.history, context.executions, last_days)
+        self._counter = PeriodCounter(context.services.mirror, context.services.history, context.executions, last_days)
         self._troubles = Troubles(context)
         self._answers: dict[tuple[Period, Visibility | None], tuple[float, asyncio.Task[PeriodShape]]] = {}
         """The latest answers, and until when (loop time) they are good. All who see everything share one, under

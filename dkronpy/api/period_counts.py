@@ -1,11 +1,13 @@
 """Counts the executions that were due in a period, by result and time, and finds the latest start.
 
-The counts are those of the lists in `/v1/executions` with the same limits. Only successes are also counted in memory:
-of a frequent job, the history may not keep a whole day."""
+The counts are those of the lists in `/v1/executions` with the same limits, without the fires of shadows. Only successes
+are also counted in memory: of a frequent job, the history may not keep a whole day."""
 
 from __future__ import annotations
 
 import asyncio
+from collections import defaultdict
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -15,6 +17,8 @@ from dkronpy.api.access import PerVisibility, Visibility
 from dkronpy.api.execution_reader import ExecutionReader
 from dkronpy.api.last_day import MINUTE, LastDay
 from dkronpy.api.shapes import Timestamp
+from dkronpy.catalog.job_names import state_of
+from dkronpy.catalog.mirror import Mirror
 from dkronpy.history.contract import History, Query
 from dkronpy.model.execution import State
 from dkronpy.model.times import rfc3339
@@ -78,7 +82,10 @@ class BucketsShape(msgspec.Struct, frozen=True):
 class PeriodCounter:
     """Counts what the history holds. Its method may raise HistoryError."""
 
-    def __init__(self, history: History, reader: ExecutionReader, last_days: PerVisibility[LastDay]) -> None:
+    def __init__(
+        self, mirror: Mirror, history: History, reader: ExecutionReader, last_days: PerVisibility[LastDay]
+    ) -> None:
+        self._mirror = mirror
         self._history = history
         self._reader = reader
         self._last_days = last_days
@@ -91,6 +98,9 @@ class PeriodCounter:
         columns: dict[str, Any] = {
             name: await self._column(states, jobs, period, buckets) for name, states in RESULTS.items()
         }
+        if any(columns["skipped"]) and (shadows := self._shadows(period, visibility)):
+            counts = zip(columns["skipped"], buckets, strict=True)
+            columns["skipped"] = await asyncio.gather(*(self._without(shadows, *count) for count in counts))
         late: list[int] = []
         for index, bucket in enumerate(buckets):
             success, delay = last_day.due(bucket.since, bucket.until)
@@ -106,6 +116,26 @@ class PeriodCounter:
                     late[index] = max(late[index], execution.start_delay)
         seconds = [round(delay / SECOND, 3) if delay >= 0 else None for delay in late]
         return BucketsShape(start=rfc3339(first), seconds=step // SECOND, late=seconds, **columns), complete
+
+    def _shadows(self, period: Period, visibility: Visibility) -> dict[str, int]:
+        """Return the jobs that were shadows in the period, and until when (ns)."""
+        ends = (
+            (name, period.until if stored.value.shadow else state_of(self._mirror, name).shadow_until)
+            for name, stored in visibility.jobs.items()
+        )
+        return {name: until for name, until in ends if until and until >= period.since}
+
+    async def _without(self, shadows: Mapping[str, int], skipped: int, bucket: Period) -> int:
+        """Return how many of a bucket's skipped fires are not those of shadows. No history can count by reason."""
+        by_end = defaultdict[int, set[str]](set)
+        for name, until in shadows.items() if skipped else ():
+            if until >= bucket.since:
+                by_end[min(until, bucket.until)].add(name)
+        for until, names in by_end.items():
+            skipped -= await self._history.count(
+                Period(bucket.since, until).query(RESULTS["skipped"], frozenset(names))
+            )
+        return max(skipped, 0)  # more may have been recorded in the meantime
 
     async def _column(
         self, states: frozenset[State], jobs: frozenset[str] | None, period: Period, buckets: list[Period]

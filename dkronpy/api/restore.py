@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, cast
 
 from aiohttp import BodyPartReader, web
@@ -13,7 +13,7 @@ from aiohttp.http_exceptions import HttpProcessingError
 from dkronpy.api.access import by, needs
 from dkronpy.api.answers import Problem, answer, encode, invalid
 from dkronpy.api.context import Context
-from dkronpy.api.definitions import MAX_BODY, MAX_ERRORS, batches, checked_job, name_in
+from dkronpy.api.definitions import MAX_BODY, MAX_ERRORS, batches, checked_job, name_in, names_shadow
 from dkronpy.api.requests import decode, present, read_body
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.jobs import Jobs
@@ -22,6 +22,7 @@ from dkronpy.catalog.writing import Owned, first_names
 from dkronpy.model.access import Need
 from dkronpy.model.fields import SpecError
 from dkronpy.model.job import Job, JobState
+from dkronpy.model.member import Member
 from dkronpy.model.requests import parse_counters
 from dkronpy.planning.counters import restored
 
@@ -31,9 +32,14 @@ log = logging.getLogger(__name__)
 
 
 class JobBackup:
-    """Sorts the items of a backup into `jobs`, with their `counters`, and those that are `refused`."""
+    """Sorts the items of a backup into `jobs`, with their `counters`, and those that are `refused`. For `members`,
+    see `checked_job`."""
 
-    def __init__(self, items: Iterable[object], mirror: Mirror) -> None:
+    def __init__(
+        self, items: Iterable[object], mirror: Mirror, members: Callable[[], Iterable[Member]] = tuple
+    ) -> None:
+        self._members = members
+        self._keep_shadow: set[str] = set()
         self.jobs: dict[str, Job] = {}
         self.counters: dict[str, JobState] = {}
         self.refused: list[tuple[str, SpecError | Owned]] = []
@@ -47,12 +53,14 @@ class JobBackup:
 
     def _add(self, item: object, mirror: Mirror) -> None:
         # `@at` may be in the past, because the backup may contain jobs that have already fired.
-        job, counters = checked_job(item, now=0, restoring=True), parse_counters(item)
+        job, counters = checked_job(item, now=0, members=self._members, restoring=True), parse_counters(item)
         if job.name in self.jobs:
             raise SpecError([("name", "appears twice in the backup")])
         if (stored := mirror.jobs.get(job.name)) is not None and stored.value.source:
             raise Owned.job(stored.value)
         self.jobs[job.name], self.counters[job.name] = job, counters
+        if not names_shadow(item):
+            self._keep_shadow.add(job.name)
 
     def _in_order(self, mirror: Mirror) -> list[list[str]]:
         """Return the order of writing. Refuse the jobs whose parents are wrong, and then their dependents."""
@@ -83,7 +91,13 @@ class JobBackup:
         for names in self._batches:
             await asyncio.gather(
                 *(
-                    writer.put(self.jobs[name], by=by, state=self.counters[name], since=since.get(name))
+                    writer.put(
+                        self.jobs[name],
+                        by=by,
+                        state=self.counters[name],
+                        since=since.get(name),
+                        keep_shadow=name in self._keep_shadow,
+                    )
                     for name in names
                 )
             )
@@ -99,6 +113,7 @@ class RestoreRoutes:
     def __init__(self, context: Context) -> None:
         self._mirror = context.services.mirror
         self._jobs = context.services.catalog.jobs
+        self._cluster = context.services.cluster
 
     def routes(self) -> list[web.RouteDef]:
         return [web.post("/v1/restore", self.restore)]
@@ -111,7 +126,7 @@ class RestoreRoutes:
         items = decode(await _file(request))
         if not isinstance(items, list):
             raise invalid(("", "a backup is a JSON list of jobs"))
-        backup = JobBackup(cast("list[object]", items), self._mirror)
+        backup = JobBackup(cast("list[object]", items), self._mirror, self._cluster.members)
         if present(request, "atomic") or not backup.jobs:
             backup.require_all()
         await backup.store(self._jobs, by=by(request), since={})

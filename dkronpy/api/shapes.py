@@ -246,6 +246,8 @@ class ExecutionShape(msgspec.Struct, frozen=True, gc=False):
     """The last line of the output without colours, at most 300 characters. Only in lists with `last_line`."""
     recovered: bool | UnsetType = UNSET
     """For an execution that did not succeed: whether its job has worked since."""
+    would_run_on: tuple[str, ...] | UnsetType = UNSET
+    """For a fire of a shadow: the nodes on which it would have run. If there are none, `error` says why."""
 
 
 ExecutionRecord = Annotated[ExecutionShape, msgspec.Meta(title="ExecutionRecord")]
@@ -298,6 +300,7 @@ def execution_shape(execution: Execution, output: StoredOutput | None, *, with_o
         parents=parent_runs(origin.parents),
         delay_seconds=seconds_or_null(execution.delay),
         external_id=execution.reported,
+        would_run_on=obstacle.nodes if obstacle is not None and execution.reason == Reason.SHADOW else UNSET,
         earlier_run_id=str(earlier) if earlier else "",
     )
 

@@ -65,6 +65,7 @@ async def test_create_a_job_with_curl(api: TestClient) -> None:
         "blackouts": [],
         "hash": "independent",
         "hash_id": "",
+        "shadow": False,
         "retry": {"initial": "1s", "factor": 2.0, "maximum": "5m", "on": "same"},
         "catchup": {"window": "1m", "policy": "all"},
         "queue_limit": 100,

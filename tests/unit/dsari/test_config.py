@@ -56,6 +56,14 @@ def warnings(tmp_path: Path, config: str) -> list[str]:
     return [str(warning) for warning in load(write(tmp_path, {"dsari.yaml": config}), source="", now=0).warnings]
 
 
+def test_a_shadow_stays_one_until_the_directory_says_otherwise(tmp_path: Path) -> None:
+    stored: list[Job] = []
+    for extra, shadow in (("{shadow: true}", True), ("{}", True), ("{shadow: false}", False)):
+        write(tmp_path, {"dsari.yaml": f"jobs: {{a: {{command: [date], dkron: {extra}}}}}"})
+        stored = [*load(tmp_path, source="/dir", now=0, stored=stored).jobs.values()]
+        assert [job.shadow for job in stored] == [shadow]
+
+
 # ---- files
 
 
