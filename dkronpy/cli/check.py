@@ -27,7 +27,7 @@ Exit codes are those of Nagios plugins:
   2 critical  it failed, or all runs so far were missed
   3 unknown   the job has not run, or the server does not answer
 A job with exit_codes: nagios reports its own result, or unknown if a run has
-been missed since. Ages count from the end of the newest run.
+been missed since. Ages count from the end of the newest run. A shadow is ok.
 
 Without JOB, check the cluster:
   0 ok        it has no alarm, and every job works
@@ -116,6 +116,8 @@ def _check_job(context: Context, arguments: argparse.Namespace) -> int:
     except (ClientError, CommandError) as error:
         return _report(context, CheckStatus.UNKNOWN, arguments.job, plain(str(error)))
     cluster = f"; alarms of the cluster: {plain(', '.join(alarms))}" if alarms else ""
+    if job.get("shadow"):
+        return _report(context, CheckStatus.OK, job["name"], f"is a shadow, so it does not run here{cluster}")
     if newest is None:
         missed = job.get("missed_count", 0)
         status = CheckStatus.CRITICAL if missed else CheckStatus.UNKNOWN

@@ -34,6 +34,7 @@ _OPTIONS: Final = {
     "retries": "--retries",
     "owner": "--owner",
     "notify": "--notify",
+    "shadow": "--shadow",
 }
 """The option that sets each field of the job."""
 _MORE: Final = """\
@@ -85,6 +86,9 @@ def add_commands_to(group: Subcommands) -> None:
         "--notify", metavar="CHANNEL", action="append", help="who is told when it fails and recovers; repeatable"
     )
     create.add_argument("--disabled", action="store_true", default=None, help="don't run it by its schedule yet")
+    create.add_argument(
+        "--shadow", action="store_true", default=None, help="only record when and where it would run, and start nothing"
+    )
     add_pairs(create, "--set", "any other field", "FIELD=VALUE")
     create.add_argument("--dry-run", action="store_true", help="only check it, and show the job and its next fires")
 
@@ -112,7 +116,9 @@ def create_job(context: Context, arguments: Namespace) -> Exit:
     then = _next_run(created, arguments.after, checked, context.now)
     if executor is not None and not executor["nodes"]:
         context.note(f"dkron: warning: no node can run {executor['name']} now: docs/executors.md says what it needs")
-    context.output.done(created, f"Created job {name}. {then}\nRun it now: dkron job run {name} --follow")
+    shadow = created.get("shadow")
+    step = f"Let it run: dkron job shadow {name} --off" if shadow else f"Run it now: dkron job run {name} --follow"
+    context.output.done(created, f"Created job {name}{' as a shadow' if shadow else ''}. {then}\n{step}")
     for warning in checked.get("warnings", ()):
         context.note(plain(f"dkron: warning: {_option(warning['field'])}: {warning['message']}"))
     return Exit.OK
@@ -144,6 +150,7 @@ def _definition(arguments: Namespace) -> dict[str, Any]:
         "owner": arguments.owner,
         "notify.to": arguments.notify,
         "disabled": arguments.disabled,
+        "shadow": arguments.shadow,
     }
     job: dict[str, Any] = {}
     for path, value in (
@@ -177,8 +184,11 @@ def _next_run(job: Job, parents: Sequence[str] | None, checked: Applied, now: da
         return f"It is disabled: `dkron job toggle {job['name']}` enables it."
     everywhere = "on every node" if job["executor"] == "shell" else f"on every node that can run {job['executor']}"
     where = "" if job["tags"] else f" {everywhere}"
+    runs = "would run" if job.get("shadow") else "runs"
     if parents:
-        return f"It runs{where} after {' and '.join(parents)}."
+        return f"It {runs}{where} after {' and '.join(parents)}."
     if fires := checked.get("fires", {}).get("new"):
-        return f"It runs{where} at {fires[0]['local'].replace('T', ' ')}, {show_relative(fires[0]['time'], now)}."
+        return f"It {runs}{where} at {fires[0]['local'].replace('T', ' ')}, {show_relative(fires[0]['time'], now)}."
+    if job.get("shadow"):
+        return "It has no fires."
     return f"It only runs when you start it{where and ','}{where}."

@@ -26,6 +26,7 @@ _INTRO: Final = (
     "Save and close this file to change the job. If you leave it unchanged or empty, nothing happens.",
     "Fields that are not here have their defaults; docs/jobs.md lists them all.",
 )
+_SHADOW: Final = "The job stays a shadow unless you write `shadow: false`."
 
 
 def add_commands_to(group: Subcommands) -> None:
@@ -50,7 +51,7 @@ def edit_job(context: Context, arguments: Namespace) -> Exit:
     if job["source"]:
         fix = f"Change it there, or take it over: dkron job take {name}"
         raise CommandError(f"job {name} comes from the directory {job['source']} on the servers", notes=(fix,))
-    remarks = _INTRO
+    remarks = (*_INTRO, _SHADOW) if job.get("shadow") else _INTRO
     with EditedFile(context, name, to_yaml(written_fields(job))) as draft:
         while draft.edit(remarks):
             try:

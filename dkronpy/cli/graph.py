@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from dkronpy.cli.context import Exit
+from dkronpy.cli.job_details import idle_state
 from dkronpy.cli.output import Format, Listing, plain, state_style
 from dkronpy.cli.parser import add_command
 
@@ -61,7 +62,7 @@ def _tree(
     job: GraphJob, jobs: Mapping[str, GraphJob], shown: set[str], head: str, margin: str
 ) -> Iterator[tuple[str, str]]:
     """Yield lines with their styles: the job, and below it its dependents. A job that comes again is not repeated."""
-    state = "running" if job["running"] else "disabled" if job["disabled"] else job["status"] or "never ran"
+    state = "running" if job["running"] else idle_state(job)
     again = job["name"] in shown
     about = "see above" if again else "; ".join(filter(None, (state, _conditions(job))))
     yield plain(f"{head}{job['name']}  ({about})"), "" if again else state_style(state)

@@ -7,11 +7,12 @@ from typing import TYPE_CHECKING, Any, Final
 
 from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.output import Format, Listing, plain, state_style
+from dkronpy.cli.shadows import require_shadows
 from dkronpy.cli.terminal import Progress
 
 if TYPE_CHECKING:
     from argparse import Namespace
-    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+    from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 
     from dkronpy.cli.context import Context
     from dkronpy.client import Job
@@ -30,7 +31,8 @@ MORE: Final = """\
 Reads and checks everything before it writes anything. For each job, reports
 what works differently here, what is not imported, and the next fires at
 the source and here. Keeps existing jobs that differ, unless --replace is given.
-Importing again is safe. See docs/imports.md."""
+Importing again is safe, and never starts a shadow or makes a job one. See
+docs/imports.md."""
 
 
 def import_jobs(
@@ -44,7 +46,10 @@ def import_jobs(
     """Import the jobs that `read` returns for the current time (ns), or with --dry-run only report them. Calls `check`
     before it writes anything. `stored` are the server's jobs, if the caller has read them."""
     from dkronpy.importing.plan import Action, Plan, carry_out, plans
+    from dkronpy.importing.sides import Sides
 
+    if arguments.old_nodes and not arguments.shadow:
+        raise CommandError("--old-node says where shadows are compared: add --shadow", Exit.USAGE)
     now = time.time_ns()
     try:
         imported = read(now)
@@ -54,8 +59,11 @@ def import_jobs(
         raise CommandError(f"cannot read {error.filename}: {error.strerror}", Exit.USAGE) from error
     known = {job["name"]: job for job in (context.client.jobs() if stored is None else stored)}
     imported, gone = match(imported, known.values()) if match else (imported, [])
-    made = plans(context.client, imported, known, replace=arguments.replace, now=now)
-    made += [Plan(job, Action.GONE) for job in gone]
+    sides = Sides(context.client, known, shadow=arguments.shadow, old_nodes=arguments.old_nodes)
+    made = plans(context.client, map(sides.placed, imported), known, replace=arguments.replace, now=now)
+    made += [Plan(job, Action.GONE) for job in gone if job.name not in sides.taken]
+    if any(plan.writes and plan.shadow for plan in made):
+        require_shadows(context)
     if check is not None:
         check(made, known)
     if not arguments.dry_run:
@@ -63,7 +71,9 @@ def import_jobs(
             carry_out(context.client, made, progress.update)
     _print(context, made, commands=arguments.dry_run)
     _advise(context, arguments, made)
-    return Exit.OK if all(plan.action.done and not plan.left_out for plan in made) else Exit.FAILED
+    if arguments.shadow:
+        _advise_on_shadows(context, arguments, made, sides.taken)
+    return Exit.OK if all(plan.action.done and not (plan.problem or plan.left_out) for plan in made) else Exit.FAILED
 
 
 def _advise(context: Context, arguments: Namespace, made: Sequence[Plan]) -> None:
@@ -81,6 +91,22 @@ def _advise(context: Context, arguments: Namespace, made: Sequence[Plan]) -> Non
         context.note(f"  dkron job delete {' '.join(gone)}")
 
 
+def _advise_on_shadows(context: Context, arguments: Namespace, made: Sequence[Plan], taken: Container[str]) -> None:
+    """Print what --shadow has not done, and the next step."""
+    there = [plan for plan in made if plan.action in ("changed", "unchanged", "kept")]
+    if running := [plan.job.name for plan in there if not plan.shadow and plan.job.name not in taken]:
+        context.note("dkron: these jobs exist here and are no shadows. To compare them, enter this, and import again:")
+        context.note(f"  dkron job shadow {' '.join(running)}")
+    if arguments.old_nodes:
+        members = {member["Name"] for member in context.client.members()}
+        if unknown := [name for name in arguments.old_nodes if name not in members]:
+            context.note(plain(f"dkron: --old-node: start an agent on {', '.join(unknown)}: there is no such node yet"))
+    if not arguments.dry_run and any(plan.compared and not plan.problem for plan in made):
+        context.note(
+            "dkron: the shadows start nothing. Once they have been due, see if both sides agree: dkron compare"
+        )
+
+
 def _print(context: Context, made: Sequence[Plan], *, commands: bool) -> None:
     output = context.output
     if output.form.structured:
@@ -94,7 +120,8 @@ def _print(context: Context, made: Sequence[Plan], *, commands: bool) -> None:
             output.line(f"! all jobs: {plain(change.text)}", "yellow")
         for plan in made:
             count = f"  {plan.execution_count} executions" if plan.execution_count else ""
-            output.line(plain(f"{plan.action:9} {plan.job.name}{count}"), state_style(plan.action))
+            shadow = "  (shadow)" if plan.shadow and plan.action.done else ""
+            output.line(plain(f"{plan.action:9} {plan.job.name}{shadow}{count}"), state_style(plan.action))
             if commands:
                 for line in _command(plan.job.document):
                     output.line(f"    {plain(line)}", "bold")
@@ -123,6 +150,7 @@ def _record(plan: Plan) -> dict[str, Any]:
     job, fires = plan.job, plan.fires
     return {
         **_summary(plan),
+        "shadow": plan.shadow,
         "problem": plan.problem,
         "differs": plan.differs,
         "left_out": plan.left_out,

@@ -150,6 +150,8 @@ def _print_recorded(context: Context, arguments: Namespace) -> Exit:
     from dkronpy.importing.crontab_files import Given, crontab_of
     from dkronpy.importing.crontab_matching import recorded
 
+    if arguments.shadow or arguments.old_nodes:
+        raise CommandError("--record imports nothing: leave out --shadow and --old-node, or --record", Exit.USAGE)
     if len(arguments.files) > 1:
         raise CommandError("--record prints one crontab: name one file", Exit.USAGE)
     name: str = arguments.files[0]

@@ -20,4 +20,18 @@ def add_commands(commands: Subcommands) -> None:
     ):
         command.add_argument("--dry-run", action="store_true", help="only show what would change")
         command.add_argument("--replace", action="store_true", help="replace existing jobs that differ")
+        command.add_argument(
+            "--shadow",
+            action="store_true",
+            help="create the jobs as shadows, which start nothing, and compare them with the old scheduler",
+        )
+        command.add_argument(
+            "--old-node",
+            dest="old_nodes",
+            metavar="NAME",
+            action="append",
+            default=[],
+            help="with --shadow: a node on whose machine the old scheduler runs; repeatable "
+            "(default: the nodes with the job's tags)",
+        )
     import_acl.add_command_to(group)

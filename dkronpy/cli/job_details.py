@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from datetime import datetime
     from typing import Any
 
-    from dkronpy.client import Job
+    from dkronpy.client import GraphJob, Job
 
 
 def job_state(job: Job) -> str:
@@ -23,7 +23,12 @@ def job_state(job: Job) -> str:
         return f"running ({running})" if running > 1 else "running"
     if job["disabled"]:
         return f"disabled (not in {removed})" if (removed := job.get("removed_from")) else "disabled"
-    return "waiting" if waiting and "failed" not in job["status"] else job["status"] or "never ran"
+    return "waiting" if waiting and "failed" not in job["status"] else idle_state(job)
+
+
+def idle_state(job: Job | GraphJob) -> str:
+    """Return why a job doesn't run, or else how its newest run ended."""
+    return "disabled" if job["disabled"] else "shadow" if job.get("shadow") else job["status"] or "never ran"
 
 
 def parents(job: Job) -> str:
@@ -50,6 +55,7 @@ def job_fields(job: Job, now: datetime) -> list[Field]:
         Field("Name", job["name"]),
         Field("Display name", job["displayname"]),
         Field("State", state, state_style(state)),
+        Field("Shadow", "yes: its fires are recorded, but nothing starts" if job.get("shadow") else ""),
         Field("Removed from", f"{removed}, {both(job['updated_at'])}" if removed else ""),
         Field("Defined by", "" if removed else job.get("source", "")),
         Field("Check", check, state_style(check)),

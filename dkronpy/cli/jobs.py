@@ -29,7 +29,7 @@ _VERDICTS = {
 _AROUND: Final = 2
 """How many fires `explain` describes before and after the time."""
 _SECTIONS: Final = {
-    "to define jobs": ("create", "edit", "apply", "delete", "toggle", "take"),
+    "to define jobs": ("create", "edit", "apply", "delete", "toggle", "shadow", "take"),
     "to run them": ("run", "trigger", "backfill", "ping"),
     "to watch them": ("list", "show", "logs", "next", "explain", "graph"),
 }
@@ -56,6 +56,7 @@ def add_commands(commands: Subcommands) -> None:
         help="only jobs whose newest run had this result",
     )
     listing.add_argument("--disabled", choices=["true", "false"], help="only disabled, or only enabled jobs")
+    listing.add_argument("--shadow", choices=["true", "false"], help="only shadows, or only other jobs")
     add_pairs(listing, "--tag", "only with this tag")
     add_pairs(listing, "--metadata", "only with this metadata")
     listing.add_argument("--sort", metavar="FIELD", help="sort by name, next, last_error, error_count, …")
@@ -147,7 +148,7 @@ def job_listing(now: datetime) -> Listing:
         (
             *("name", "status", "disabled", "running", "schedule", "timezone", "next"),
             *("last_success", "last_error", "success_count", "error_count", "executor", "check"),
-            *("waiting", "missed_count", "last_missed"),
+            *("waiting", "missed_count", "last_missed", "shadow"),
         ),
     )
 
@@ -169,6 +170,7 @@ def list_jobs(context: Context, arguments: Namespace) -> Exit:
         **({"q": arguments.search} if arguments.search else {}),
         **({"status": arguments.status} if arguments.status else {}),
         **({"disabled": arguments.disabled} if arguments.disabled else {}),
+        **({"shadow": arguments.shadow} if arguments.shadow else {}),
         **{f"tags[{key}]": value for key, value in arguments.tag},
         **{f"metadata[{key}]": value for key, value in arguments.metadata},
         **({"_sort": arguments.sort} if arguments.sort else {}),

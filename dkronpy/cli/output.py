@@ -93,7 +93,7 @@ _STYLES = {
     **dict.fromkeys(("failed", "timed_out", "lost", "refused", "conflict", "unavailable"), "red"),
     **dict.fromkeys(("partially_failed", "skipped", "missed", "leaving", "changed", "kept", "held"), "yellow"),
     **dict.fromkeys(("running", "dispatched", "queued", "waiting"), "cyan"),
-    **dict.fromkeys(("disabled", "left", "unchanged"), "dim"),
+    **dict.fromkeys(("disabled", "shadow", "left", "unchanged"), "dim"),
     "ok": "green",
     "warning": "yellow",
     "critical": "red",

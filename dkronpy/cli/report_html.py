@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 from urllib.parse import quote
 
 from dkronpy.cli.executions import cause
+from dkronpy.cli.job_details import idle_state
 from dkronpy.cli.stats import ENDED, duration, stats_of
 from dkronpy.cli.terminal import show_time
 from dkronpy.client import Day, Execution, Job
@@ -78,7 +79,7 @@ def index_page(frame: Frame, jobs: Sequence[Job], runs: Sequence[Execution], day
             (
                 frame.job_link(job["name"], ""),
                 escape(job["schedule"]),
-                _state(job.get("check") or ("disabled" if job["disabled"] else job["status"] or "never ran")),
+                _state((not job.get("shadow") and job.get("check")) or idle_state(job)),
                 show_time(max(filter(None, (job["last_success"], job["last_error"])), key=_at, default=None)),
                 show_time(job["last_success"]),
                 f"{figures.rate * 100:.4g} %" if figures else "",

@@ -115,6 +115,7 @@ def _headline(output: Output, overview: dict[str, Any], now: datetime) -> str:
         (", ".join(alarm["name"] for alarm in overview.get("alarms", ())), "red"),
         (": ".join(filter(None, ("paused", pause.get("reason")))) if pause["paused"] else "", "yellow"),
         (f"{jobs['total']} jobs", ""),
+        (f"{jobs['shadow']} in shadow" if jobs.get("shadow") else "", ""),
         (f"{jobs['failing']} failing" if jobs["failing"] else "", "red"),
         (f"{flight['running'] + flight['dispatched']} running, {flight['queued']} waiting", ""),
         (f"last 24 hours: {day['success']} ok", ""),

@@ -12,7 +12,7 @@ from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 from dkronpy.api.definitions import checked_job, reference_errors
-from dkronpy.client import Client, Job
+from dkronpy.client import Client, Job, Refused
 from dkronpy.executors.found import installed
 from dkronpy.importing.changes import ChangeKind, ImportChange
 from dkronpy.importing.dump import Json
@@ -91,6 +91,16 @@ class Plan:
         """Whether the job or its counters have to be written."""
         return self.action in (Action.CREATED, Action.CHANGED) or (self.action is Action.UNCHANGED and self.behind)
 
+    @property
+    def shadow(self) -> bool:
+        """Whether the job is a shadow here."""
+        return bool(self.job.document.get("shadow"))
+
+    @property
+    def compared(self) -> bool:
+        """Whether the job gets its counterpart."""
+        return self.job.counterpart is not None and self.action in (Action.CREATED, Action.CHANGED, Action.UNCHANGED)
+
 
 def plans(client: Client, found: Iterable[Mapped], stored: Mapping[str, Job], *, replace: bool, now: int) -> list[Plan]:
     """Return a plan for each job, with its next fires, without writing anything. `stored` are the server's jobs. Jobs
@@ -103,16 +113,37 @@ def plans(client: Client, found: Iterable[Mapped], stored: Mapping[str, Job], *,
 
 
 def carry_out(client: Client, made: Sequence[Plan], progress: Callable[[int, int], None]) -> None:
-    """Write the jobs, then their executions. Calls `progress(executions written, total)`."""
-    new = [plan.job.document for plan in made if plan.writes]
+    """Write the jobs, their counterparts, then their executions. Calls `progress(executions written, total)`."""
+    new = [_to_write(plan) for plan in made if plan.writes]
     for start in range(0, len(new), JOBS_AT_ONCE):
         client.restore(new[start : start + JOBS_AT_ONCE])
+    for plan in made:
+        if plan.compared:
+            _set_counterpart(client, plan)
     done, total = 0, sum(len(plan.executions) for plan in made)
     for plan in made:
         for part in parts(plan.executions):
             client.add_executions(plan.job.name, part)
             done += len(part)
             progress(done, total)
+
+
+def _to_write(plan: Plan) -> Json:
+    """Return the job's document. An existing job keeps the `shadow` that the server has, because it may have been
+    switched since it was read."""
+    if plan.action is Action.CREATED or "shadow" in plan.differs:
+        return plan.job.document
+    return {field: value for field, value in plan.job.document.items() if field != "shadow"}
+
+
+def _set_counterpart(client: Client, plan: Plan) -> None:
+    assert plan.job.counterpart is not None, "the job is compared"
+    try:
+        client.set_counterpart(plan.job.name, plan.job.counterpart.document())
+    except Refused as error:
+        if error.status != 400:
+            raise
+        plan.problem = f"it is a shadow, but can't be compared: {error}"
 
 
 def _plan(job: Mapped, stored: Job | None, here: FiresHere, *, replace: bool, now: int) -> Plan:

@@ -23,7 +23,7 @@ def jobs(server: FakeServer) -> dict[str, Any]:
         kept.update({job["name"]: checked_job(job, now=0).document() for job in request.body})
         return []
 
-    server.on("GET", "/v1/jobs", lambda _: [*kept.values()])
+    server.on("GET", "/v1/jobs", lambda request: [] if "counterpart" in request.query else [*kept.values()])
     server.on("GET", "/v1", {"agent": {"timezone": "America/New_York"}})
     server.on("GET", "/v1/calendars", [])
     server.on("POST", "/v1/restore", restore)
@@ -33,6 +33,17 @@ def jobs(server: FakeServer) -> dict[str, Any]:
 def tab(path: Path, *commands: str) -> str:
     path.write_text("".join(f"30 2 * * * {command}\n" for command in commands))
     return str(path)
+
+
+def test_a_line_that_was_taken_is_not_gone(
+    dkron: Dkron, server: FakeServer, jobs: dict[str, Any], tmp_path: Path
+) -> None:
+    path = tmp_path / "tab"
+    dkron("import", "crontab", tab(path, "x", "y"), "--user", "alice")
+    server.on("GET", "/v1/jobs", lambda request: [jobs["x"]] if "counterpart" in request.query else [*jobs.values()])
+    told = dkron("import", "crontab", tab(path, "y"), "--user", "alice")
+    assert told.out.splitlines()[1:] == ["y\tunchanged\t0\t30 2 * * *"]
+    assert "dkron job delete" not in told.err
 
 
 def test_a_changed_crontab(dkron: Dkron, jobs: dict[str, Any], tmp_path: Path) -> None:

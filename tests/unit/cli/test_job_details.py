@@ -74,6 +74,7 @@ OTHER_VALUES = {
     "grace": "7m",
     "expected": "7m",
     "parameters": [],
+    "shadow": True,
     "notes": "Call Ann if it fails.",
     "source": "/etc/jobs",
     "removed_from": "/etc/jobs",

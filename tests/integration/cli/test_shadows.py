@@ -1,0 +1,136 @@
+"""Shadows on a real server, from the command line."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from dkronpy.client import Client
+from dkronpy.importing.changes import ChangeKind
+from dkronpy.importing.mapped import Mapped
+from dkronpy.importing.plan import Plan, carry_out, plans
+from dkronpy.importing.sides import Sides
+from dkronpy.model.moving import Counterpart, OldScheduler
+from tests.integration.cli.conftest import Dkron
+from tests.support.processes import HOST, Agent, until
+
+COUNTERPART = Counterpart(OldScheduler.CRON, "true", schedule="@yearly")
+
+
+@pytest.fixture(scope="module")
+def agent(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Agent]:
+    agent = Agent(tmp_path_factory.mktemp("agent"))
+    try:
+        yield agent.start()
+    finally:
+        agent.clean_up()
+
+
+@pytest.fixture
+def dkron(agent: Agent) -> Dkron:
+    return Dkron(agent)
+
+
+@pytest.fixture
+def client(agent: Agent) -> Iterator[Client]:
+    with Client(f"http://{HOST}:{agent.port}") as client:
+        yield client
+
+
+def test_a_job_begins_as_a_shadow_and_runs_later(agent: Agent, dkron: Dkron, tmp_path: Path) -> None:
+    ran = tmp_path / "ran"
+    created = dkron("job", "create", "tick", "--schedule", "@every 1s", "--command", f"touch {ran}", "--shadow")
+    assert created.startswith("Created job tick as a shadow. It would run on every node at ")
+    until(lambda: len(agent.executions("tick")) >= 2, 60, "two fires are recorded")
+    assert "shadow: it would have run on node1" in dkron("execution", "list", "--job", "tick", "--format", "pretty")
+    assert "tick" in [job["name"] for job in dkron.json("job", "list", "--shadow", "true")]
+    assert "is a shadow, which starts nothing" in dkron("job", "run", "tick", code=1)
+    assert dkron("check", "tick") == "OK - tick: is a shadow, so it does not run here\n"
+    metrics = agent.call("GET", "/metrics").body.decode()
+    assert 'job_name="tick"' not in metrics
+    assert 'reason="shadow"' not in metrics
+    assert not ran.exists()
+
+    dkron("job", "shadow", "tick", "--off")
+    until(ran.exists, 60, "the job runs")
+    assert 'job_name="tick"' in agent.call("GET", "/metrics").body.decode()
+    dkron("job", "delete", "tick")
+
+
+def test_importing_again_changes_no_side(agent: Agent, dkron: Dkron, tmp_path: Path) -> None:
+    source = tmp_path / "jobs.json"
+
+    def imported(names: list[str], owner: str, *options: str) -> dict[str, tuple[str, bool]]:
+        shell = {"schedule": "@yearly", "executor": "shell", "executor_config": {"command": "true"}}
+        source.write_text(json.dumps([{"name": name, "owner": owner, **shell} for name in names]))
+        rows = dkron.json("import", "dkron", str(source), *options)
+        assert all(row["shadow"] == agent.get(f"/v1/jobs/{row['name']}")["shadow"] for row in rows)
+        return {row["name"]: (row["action"], row["shadow"]) for row in rows}
+
+    assert imported(["a"], "x") == {"a": ("created", False)}
+    assert imported(["a", "b"], "x", "--shadow") == {"a": ("unchanged", False), "b": ("created", True)}
+    assert imported(["a", "b"], "x") == {"a": ("unchanged", False), "b": ("unchanged", True)}
+    assert imported(["a", "b"], "y", "--replace") == {"a": ("changed", False), "b": ("changed", True)}
+    assert imported(["a", "b"], "z", "--replace", "--shadow") == {"a": ("changed", False), "b": ("changed", True)}
+    assert "add --shadow" in dkron("import", "dkron", str(source), "--old-node", "node1", code=2)
+
+
+def mapped(name: str, **fields: Any) -> Mapped:
+    document = {"name": name, "schedule": "@yearly", "executor": "shell", "executor_config": {"command": "true"}}
+    return Mapped(name, {**document, **fields}, "cron", counterpart=COUNTERPART)
+
+
+def planned(client: Client, job: Mapped, *, shadow: bool = True, replace: bool = False) -> Plan:
+    stored = {shown["name"]: shown for shown in client.jobs()}
+    sides = Sides(client, stored, shadow=shadow, old_nodes=["web1", "web2"])
+    return plans(client, [sides.placed(job)], stored, replace=replace, now=0)[0]
+
+
+def write(client: Client, plan: Plan) -> Plan:
+    carry_out(client, [plan], lambda _done, _total: None)
+    return plan
+
+
+def moving(client: Client) -> set[str]:
+    return {job["name"] for job in client.jobs({"counterpart": "true"})}
+
+
+def test_only_shadows_get_their_counterpart(client: Client) -> None:
+    counterpart = write(client, planned(client, mapped("watched"))).job.counterpart
+    assert counterpart is not None
+    assert counterpart.nodes == ("web1", "web2")
+    write(client, planned(client, mapped("live"), shadow=False))
+    write(client, planned(client, mapped("live")))
+    blind = write(client, planned(client, dataclasses.replace(mapped("blind"), counterpart=None)))
+    assert [change.kind for change in blind.job.changes] == [ChangeKind.UNWATCHED]
+    assert moving(client) & {"watched", "live", "blind"} == {"watched"}
+
+
+def test_a_job_that_was_taken_is_disabled_only_at_the_source(client: Client) -> None:
+    write(client, planned(client, mapped("taken")))
+    stopped = mapped("taken", disabled=True)
+    assert planned(client, stopped).differs == ["disabled"]
+    client.set_shadow("taken", False)
+    assert planned(client, stopped).action == "unchanged"
+    write(client, planned(client, mapped("taken", disabled=True, owner="ann"), replace=True))
+    job = client.job("taken")
+    assert (job["owner"], job["disabled"], job["shadow"], "taken" in moving(client)) == ("ann", False, False, True)
+
+
+def test_a_job_that_is_taken_during_an_import_stays_taken(client: Client) -> None:
+    write(client, planned(client, mapped("raced")))
+    plan = planned(client, mapped("raced", owner="ann"), replace=True)
+    client.set_shadow("raced", False)
+    write(client, plan)
+    assert (client.job("raced")["owner"], client.job("raced")["shadow"]) == ("ann", False)
+
+
+def test_a_job_that_cron_still_runs_and_records_becomes_a_shadow(client: Client) -> None:
+    client.put_job({"name": "recorded", "schedule": "@yearly", "executor": "external"})
+    write(client, planned(client, mapped("recorded"), replace=True))
+    assert (client.job("recorded")["executor"], client.job("recorded")["shadow"]) == ("shell", True)
