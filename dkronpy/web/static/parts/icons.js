@@ -28,6 +28,7 @@ const PATHS = {
   copy: 'M6 6h7v7H6zM3 10V3h7',
   trash: 'M3 4.5h10M6 4.5V3h4v1.5M4.5 4.5l.6 8.5h5.8l.6-8.5',
   power: 'M8 2v6M4.5 4.5a5 5 0 107 0',
+  shadow: 'M6 3a4 4 0 100 8 4 4 0 000-8zM12 6.2a4 4 0 01-4.6 6.4',
   download: 'M8 2v8M4.5 7L8 10.5 11.5 7M3 13.5h10',
   down: 'M4 6l4 4 4-4',
   bell: 'M4 10.8V7a4 4 0 018 0v3.8l1.2 1.4H2.8zM6.9 14.3h2.2',

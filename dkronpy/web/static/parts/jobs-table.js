@@ -6,7 +6,7 @@ import { isHere, placeOf, relative, show, span, homeOf } from '../core/time.js';
 import { Icon } from './icons.js';
 import { endAfterAsking, turn } from './job-actions.js';
 import { Told } from './notifications.js';
-import { runJob } from './run-job.js';
+import { runJob, startsHere } from './run-job.js';
 import { JobStatus } from './state.js';
 import { Strip } from './strip.js';
 
@@ -58,7 +58,7 @@ function RowActions({ job }) {
   const runnable = job.executor !== 'external' && may('run');
   return html`<div class="row-actions">
     ${runnable && job.running > 0 && button('stop', 'End', () => endAfterAsking(job))}
-    ${runnable && button('play', 'Run', () => runJob(job.name))}
+    ${runnable && startsHere(job) && button('play', 'Run', () => runJob(job.name))}
     ${may('edit') && button('power', job.disabled ? 'Enable' : 'Disable', () => turn(job))}
   </div>`;
 }

@@ -4,6 +4,9 @@ import { go } from '../core/router.js';
 import { show } from '../core/time.js';
 import { attempt, toast } from './dialog.js';
 
+/** Whether the cluster starts runs of a job. */
+export const startsHere = (job) => job.executor !== 'external' && !job.shadow;
+
 /** Run a job, and show the run's page. `body` is as the API takes it. A job with required parameters asks for them first. */
 export function runJob(name, body = {}) {
   return attempt(async () => {

@@ -26,6 +26,10 @@ export const wordOf = (state) => STATES[state]?.word ?? state;
 /** Skipped because no node matched; counts as missed. */
 const NO_NODE = { ...STATES.skipped, tone: 'warn', icon: 'alert' };
 
+/** A shadow, or one of its fires. */
+const SHADOW = { word: 'Shadow', tone: 'quiet', icon: 'shadow' };
+const SKIPS = { no_target: NO_NODE, shadow: SHADOW };
+
 /** The results of checks. */
 const CHECKS = {
   ok: { word: 'OK', tone: 'good', icon: 'check' },
@@ -41,7 +45,7 @@ function Shown({ word, tone = 'quiet', icon = 'question', turning = false }) {
 /** The state of an execution. One that ended by itself and belongs to a check shows its result. Failures are quiet if a later attempt tells how the run ended (`retried`), or if the job works again. */
 export function State({ run: { state, reason, check, recovered }, retried = false }) {
   const result = (state === 'success' || state === 'failed') && CHECKS[check];
-  const shown = result || (state === 'skipped' && reason === 'no_target' ? NO_NODE : STATES[state] ?? { word: state });
+  const shown = result || (state === 'skipped' && SKIPS[reason]) || (STATES[state] ?? { word: state });
   return html`<${Shown} ...${shown} ...${(retried && state !== 'success') || recovered ? { tone: 'quiet' } : {}} />`;
 }
 
@@ -56,12 +60,13 @@ const STATUSES = {
 /** Whether a job's last result is that a run did not take place. */
 const didNotRun = (job) => ['failed', 'killed'].includes(job.status) && job.last_missed && !(ms(job.last_error ?? 0) > ms(job.last_missed));
 
-/** A job's status: running, disabled, waiting, or its last result. */
+/** A job's status: running, disabled, waiting, a shadow, or its last result. */
 export function JobStatus({ job }) {
   const running = job.running - job.waiting;
   if (running) return html`<${Shown} ...${STATES.running} word=${running > 1 ? `${running} running` : 'Running'} />`;
   if (job.disabled) return html`<${Shown} word="Disabled" icon="power" />`;
   if (job.waiting) return html`<${Shown} ...${STATES.queued} />`;
+  if (job.shadow) return html`<${Shown} ...${SHADOW} />`;
   if (didNotRun(job)) return html`<${ProblemState} problem="missed" />`;
   const missed = job.check === 'ok' && job.status !== 'success'; // the last check was fine, but a later one did not take place
   return html`<${Shown} ...${(!missed && CHECKS[job.check]) || (STATUSES[job.status] ?? STATUSES[''])} />`;
@@ -83,6 +88,7 @@ const REASONS = {
   deleted: 'the job was deleted while it was waiting',
   disabled: 'the job was disabled, not started yet or expired',
   no_report: 'it runs elsewhere, and no report came in time',
+  shadow: 'the job was a shadow',
 };
 /** What a run is waiting for. */
 const WAITING = {
@@ -95,7 +101,7 @@ const WAITING = {
 /** What prevented, delays or ended an execution, in one line; '' if its state, its output and its exit code say it all. */
 export function reasonOf(run) {
   const many = run.count > 1 ? `${run.count} fires: ` : '';
-  if (run.reason === 'no_target' && run.error) return many + run.error;
+  if (run.reason in SKIPS && run.error) return many + run.error;
   if (run.state === 'queued') return WAITING[run.reason] ?? (run.reason ? REASONS[run.reason] ?? run.reason : (ms(run.not_before) > now.value ? `to retry ${relative(run.not_before)}` : 'to retry'));
   if (run.reason) return many + (REASONS[run.reason] ?? run.reason);
   return run.error;

@@ -50,8 +50,9 @@ function Edge({ from, to, on }) {
 }
 
 function Box({ job, place, current }) {
-  const tone = job.running ? 'busy' : job.disabled ? 'quiet' : TONES[job.status] ?? 'quiet';
-  const told = job.running ? 'running' : job.disabled ? 'disabled' : WORDS[job.status];
+  const idle = job.disabled ? 'disabled' : job.shadow && 'shadow';
+  const tone = job.running ? 'busy' : idle ? 'quiet' : TONES[job.status] ?? 'quiet';
+  const told = job.running ? 'running' : idle || WORDS[job.status];
   const met = job.parents.filter((parent) => parent.met.length).length;
   const waits = job.require === 'all' && job.parents.length > 1 ? `, ${met} of ${job.parents.length} met` : '';
   const name = job.name.length > 24 ? `${job.name.slice(0, 23)}…` : job.name;

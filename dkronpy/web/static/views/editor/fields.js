@@ -44,7 +44,7 @@ export const SECTIONS = [
     ],
   },
   { title: 'Parameters', hint: 'variables that can be set for each run', part: 'parameters', paths: ['parameters'], when: here },
-  { title: 'More schedules and limits', hint: 'spread, first and last day, disabled', part: 'schedules', paths: ['schedules', 'spread', 'starts_at', 'expires_at', 'disabled', 'ephemeral'] },
+  { title: 'More schedules and limits', hint: 'spread, first and last day, disabled, shadow', part: 'schedules', paths: ['schedules', 'spread', 'starts_at', 'expires_at', 'disabled', 'shadow', 'ephemeral'] },
   { title: 'Exclusions', hint: 'calendars and times when it doesn’t run', part: 'exclusions', paths: ['calendars', 'blackouts'] },
   {
     title: 'Nodes', hint: 'several tags, waiting for a node', when: here,
@@ -85,7 +85,7 @@ export function definitionOf(job) {
 /** The defaults of a job. */
 export const BLANK = Object.freeze({
   name: '', displayname: '', owner: '', owner_email: '', notes: '', schedule: '0 3 * * *', timezone: '', tags: {}, metadata: {}, disabled: false,
-  ephemeral: false, executor: 'shell', executor_config: { command: '', shell: 'true' }, concurrency: 'allow', concurrency_groups: [],
+  shadow: false, ephemeral: false, executor: 'shell', executor_config: { command: '', shell: 'true' }, concurrency: 'allow', concurrency_groups: [],
   retries: 0, catchup: { window: '1m', policy: 'all' }, retry: { initial: '1s', on: 'same' }, calendars: [], blackouts: [], schedules: [], parameters: [], priority: 0, queue_limit: 100,
   notify: { to: null, on: ['failure', 'recovery'], every: '1d' }, grace: '1m', expected: '0s',
 });

@@ -18,6 +18,7 @@ export function Schedules({ form }) {
       <${Field} form=${form} field=${{ path: 'starts_at', label: 'Not before', kind: 'time', help: `Your time zone, ${VIEWER}.` }} />
       <${Field} form=${form} field=${{ path: 'expires_at', label: 'Not after', kind: 'time', help: `Your time zone, ${VIEWER}.` }} />
       <${Field} form=${form} field=${{ path: 'disabled', label: 'Disabled', kind: 'flag' }} />
+      <${Field} form=${form} field=${{ path: 'shadow', label: 'Shadow', kind: 'flag', help: 'Records when and where the job would run, but starts nothing and tells nobody.' }} />
       <${Field} form=${form} field=${{ path: 'ephemeral', label: 'Delete after the first success', kind: 'flag' }} />
     </div>`;
 }

@@ -35,12 +35,13 @@ export function JobChanges({ job, name = job.name, missing, allows }) {
 function BringBack({ name, version, now, zone, onClose }) {
   const current = useLoad((signal) => (now ? fetchCurrent(name, signal) : Promise.resolve({ source: '', headers: { 'If-None-Match': '*' } })), [name]);
   const [faults, setFaults] = useState([]);
-  const changes = now ? differences(now, version.job) : {};
+  const body = now ? { ...version.job, shadow: now.shadow } : version.job; // its old scheduler may have stopped or begun since
+  const changes = now ? differences(now, body) : {};
   const time = show(version.at, 'full', zone);
   const { source, headers } = current.data ?? {};
   const save = async () => {
     try {
-      await ask('PUT', jobPath(name), { body: version.job, query: source ? { take: 'true' } : {}, headers });
+      await ask('PUT', jobPath(name), { body, query: source ? { take: 'true' } : {}, headers });
     } catch (error) {
       return setFaults(error.errors?.length ? error.errors : [{ field: '', message: error.message }]);
     }
@@ -49,7 +50,7 @@ function BringBack({ name, version, now, zone, onClose }) {
     return go(['jobs', name]);
   };
   return html`<${Dialog} title="Bring back the version of ${time}?" onClose=${onClose}>
-    ${!now ? html`<p>This creates the job again.${version.job.disabled ? '' : ' It runs from its next fire on.'}</p>`
+    ${!now ? html`<p>This creates the job again.${body.disabled || body.shadow ? '' : ' It runs from its next fire on.'}</p>`
       : Object.keys(changes).length ? html`<${Difference} changes=${changes} />` : html`<p>The job has not changed since then.</p>`}
     ${source && html`<p class="tone-warn">This job comes from ${source} on the servers. Bringing back a version takes the job over: the directory no longer changes it.</p>`}
     ${current.error && html`<${Failure} error=${current.error} />`}

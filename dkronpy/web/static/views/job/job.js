@@ -13,7 +13,7 @@ import { withLastResult } from '../../parts/jobs-table.js';
 import { Menu } from '../../parts/menu.js';
 import { Bell } from '../../parts/notifications.js';
 import { Failure, Heading } from '../../parts/page.js';
-import { runJob } from '../../parts/run-job.js';
+import { runJob, startsHere } from '../../parts/run-job.js';
 import { JobStatus } from '../../parts/state.js';
 import { RunDialog } from './run-dialog.js';
 import { JobSummary } from './summary.js';
@@ -62,7 +62,8 @@ export function Job({ name }) {
         crumbs=${html`<a href=${href(['jobs'])}>Jobs</a>`} aside=${html`<div class="row small"><${JobStatus} job=${withLastResult(job, recent.data?.[name])} /><${Marks} job=${job} /></div>`}>
       <${Actions} job=${job} allows=${allows} changed=${soon} />
     <//>
-    <${Bell} job=${job} beat=${beat} mayEdit=${allows('edit')} />
+    ${job.shadow ? html`<div class="notice" role="note">This job is a shadow: its fires are recorded with the nodes on which they would have run. Nothing starts, and nobody is told.</div>`
+      : html`<${Bell} job=${job} beat=${beat} mayEdit=${allows('edit')} />`}
     <nav class="tabs" aria-label="Job">
       ${TABS.map((one) => html`<a key=${one.name} href=${href(['jobs', name], { tab: one.name })} aria-current=${one === tab ? 'page' : undefined}>${one.title}</a>`)}
     </nav>
@@ -83,7 +84,7 @@ function Actions({ job, allows, changed }) {
   const asking = route.value.query.dialog === 'run'; // messages link to it
   const openDialog = (open) => setQuery({ dialog: open ? 'run' : '' });
   const path = jobPath(job.name);
-  const runnable = job.executor !== 'external' && allows('run');
+  const runnable = startsHere(job) && allows('run');
   const needy = job.parameters.some((parameter) => parameter.default === null);
   const remove = async () => {
     const text = `Delete ${job.name}? This also deletes its runs and their output.${job.source ? ` The job comes from ${job.source} on the servers.` : ''}`;
@@ -93,8 +94,8 @@ function Actions({ job, allows, changed }) {
   return html`
     ${runnable && html`
       <button type="button" class="button primary" onClick=${() => (needy ? openDialog(true) : runJob(job.name))}><${Icon} name="play" />Run now</button>
-      <button type="button" class="button" onClick=${() => openDialog(true)}>Run with options…</button>
-      ${job.running > 0 && html`<button type="button" class="button" onClick=${() => endAfterAsking(job)}><${Icon} name="stop" />End</button>`}`}
+      <button type="button" class="button" onClick=${() => openDialog(true)}>Run with options…</button>`}
+    ${job.executor !== 'external' && allows('run') && job.running > 0 && html`<button type="button" class="button" onClick=${() => endAfterAsking(job)}><${Icon} name="stop" />End</button>`}
     ${allows('edit') && html`<a class="button" href=${href(['edit', job.name])}><${Icon} name="pencil" />Edit</a>`}
     ${may('edit') && html`<${Menu} label="More">
       ${allows('edit') && html`<button type="button" onClick=${() => turn(job)}><${Icon} name="power" />${job.disabled ? 'Enable' : 'Disable'}</button>`}

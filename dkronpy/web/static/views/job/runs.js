@@ -8,6 +8,7 @@ import { attempt } from '../../parts/dialog.js';
 import { lazy } from '../../parts/lazy.js';
 import { PeriodFilter } from '../../parts/period.js';
 import { DelayFilter, StateFilter } from '../../parts/run-filters.js';
+import { startsHere } from '../../parts/run-job.js';
 import { RunPages } from '../../parts/run-pages.js';
 
 const BackfillDialog = lazy(() => import('../later/job-backfill.js'), 'BackfillDialog');
@@ -15,7 +16,7 @@ const BackfillDialog = lazy(() => import('../later/job-backfill.js'), 'BackfillD
 export function JobRuns({ job, beat, allows }) {
   const { status = '', late = '' } = route.value.query;
   const [asking, setAsking] = useState(false);
-  const scheduled = (job.schedule || job.schedules.length) && job.executor !== 'external';
+  const scheduled = (job.schedule || job.schedules.length) && startsHere(job);
   return html`<div class="filters"><${PeriodFilter} /><${StateFilter} /><${DelayFilter} /><span class="grow"></span>
       ${allows('run') && scheduled && html`<button type="button" class="button" onClick=${() => setAsking(true)}>Backfill…</button>`}</div>
     <${Backfill} job=${job} beat=${beat} mayRun=${allows('run')} />

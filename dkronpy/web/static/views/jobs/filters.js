@@ -16,6 +16,7 @@ const STATES = {
   partially_failed: ['Last run partly failed', { status: 'partially_failed' }],
   success: ['Succeeded', { status: 'success' }],
   untriggered: ['Never ran', { status: 'untriggered' }],
+  shadow: ['Shadows', { shadow: true }],
   disabled: ['Disabled', { disabled: true }],
   enabled: ['Enabled', { disabled: false }],
 };

@@ -9,6 +9,7 @@ const statesOf = (result) => RESULTS.find(({ name }) => name === result).states;
 
 export function Tiles({ state, found, time }) {
   const { running, dispatched, queued } = state.in_flight;
+  const { disabled, shadow } = state.jobs;
   const runs = (result) => href(['runs'], { status: statesOf(result), time });
   return html`<div class="tiles">
     <${Tile} figure=${found.broken_count} label="still broken" tone="tone-bad" to=${state.jobs.in_outage === found.broken_count && href(['jobs'], { status: 'outage' })} />
@@ -16,7 +17,7 @@ export function Tiles({ state, found, time }) {
     <${Tile} figure=${found.total.missed} label="missed" to=${runs('missed')} />
     <${Tile} figure=${found.total.success} label="succeeded" to=${runs('success')} />
     ${connection.value !== 'lost' && html`<${Tile} figure=${running + dispatched + queued} label="in progress" to=${href(['runs'], { status: IN_PROGRESS })} />`}
-    <${Tile} figure=${state.jobs.total} label=${state.jobs.disabled ? `jobs, ${state.jobs.disabled} disabled` : 'jobs'} to=${href(['jobs'])} />
+    <${Tile} figure=${state.jobs.total} label=${['jobs', disabled && `${disabled} disabled`, shadow && `${shadow} in shadow`].filter(Boolean).join(', ')} to=${href(['jobs'])} />
   </div>`;
 }
 

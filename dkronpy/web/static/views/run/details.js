@@ -26,6 +26,7 @@ export function ExecutionDetails({ run, job, zone }) {
     ['Due', run.fire_time && html`${show(run.fire_time, 'full', zone)} <${Why} job=${name} at=${run.fire_time} zone=${zone} />`],
     ['Stands for', run.count > 1 && `${run.count} fires, up to ${show(run.last_fire_time, 'full', zone)}`],
     ['Node', run.node_name && html`<a href=${href(['nodes', run.node_name])}>${run.node_name}</a>`],
+    ['Would have run on', run.would_run_on?.length ? run.would_run_on.map((node) => html`<a key=${node} href=${href(['nodes', node])}>${node}</a> `) : ''],
     ['Attempt', run.attempt || ''],
     ['Exit code', run.exit_code],
     ['Earlier run', earlier && html`<a href=${href(['jobs', name, 'runs', earlier])}>${show(Number(earlier) / 1e6, 'full', zone)}</a>`],

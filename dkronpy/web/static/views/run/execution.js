@@ -52,7 +52,7 @@ export function Execution({ job: name, run: runId, id }) {
   return html`
     <${Heading} title="${title}, ${dueOf(run, zone)}" crumbs=${crumbs}
         aside=${html`<div class="row"><${State} run=${run} retried=${run.attempt > 0 && run.attempt < data.executions[0].attempt} /><span class="muted">${told.filter(Boolean).join('; ')}</span></div>`}>
-      ${allows('run') && job && job.executor !== 'external' && html`<${Actions} run=${run} job=${name} />`}
+      ${allows('run') && job && job.executor !== 'external' && html`<${Actions} run=${run} job=${name} again=${!job.shadow} />`}
     <//>
     <div class="stack">
       ${run.attempt > 0 && (allows('output') ? html`<${OutputPanel} key=${run.id} path=${jobPath(name, 'executions', run.id)} run=${run} onEnd=${(record) => record && update(record)} />`
@@ -74,7 +74,7 @@ function updated(executions, record) {
   return [...others, { ...known, ...record }].sort((a, b) => b.attempt - a.attempt || (a.node_name < b.node_name ? -1 : 1));
 }
 
-function Actions({ run, job }) {
+function Actions({ run, job, again }) {
   const kill = async () => {
     const text = run.attempt ? 'Its processes get TERM, and KILL if they don’t exit.' : 'It is waiting, and will not run.';
     if (!(await confirm('End this execution', text, { action: 'End', danger: true }))) return;
@@ -82,5 +82,5 @@ function Actions({ run, job }) {
   };
   return html`
     ${isOpen(run.state) && html`<button type="button" class="button danger" onClick=${kill}><${Icon} name="stop" />End</button>`}
-    <button type="button" class="button" onClick=${() => runAgain(run)}><${Icon} name="play" />Run again</button>`;
+    ${again && html`<button type="button" class="button" onClick=${() => runAgain(run)}><${Icon} name="play" />Run again</button>`}`;
 }
