@@ -1272,6 +1272,8 @@ paths:
         - {$ref: "#/components/parameters/search"}
         - {$ref: "#/components/parameters/status"}
         - {$ref: "#/components/parameters/disabled"}
+        - {$ref: "#/components/parameters/shadow"}
+        - {$ref: "#/components/parameters/counterpart"}
         - {$ref: "#/components/parameters/outage"}
         - {$ref: "#/components/parameters/running"}
         - {$ref: "#/components/parameters/waiting"}
@@ -1373,6 +1375,8 @@ paths:
         - {$ref: "#/components/parameters/search"}
         - {$ref: "#/components/parameters/status"}
         - {$ref: "#/components/parameters/disabled"}
+        - {$ref: "#/components/parameters/shadow"}
+        - {$ref: "#/components/parameters/counterpart"}
         - {$ref: "#/components/parameters/outage"}
         - {$ref: "#/components/parameters/running"}
         - {$ref: "#/components/parameters/waiting"}
@@ -3425,6 +3429,12 @@ components:
       in: query
       schema: {type: string, enum: ["", untriggered, success, failed, partially_failed]}
     disabled: {name: disabled, in: query, schema: {$ref: "#/components/schemas/Switch"}}
+    shadow: {name: shadow, in: query, schema: {$ref: "#/components/schemas/Switch"}}
+    counterpart:
+      name: counterpart
+      in: query
+      description: Jobs that have a counterpart in their old scheduler; or all others.
+      schema: {$ref: "#/components/schemas/Switch"}
     outage:
       name: outage
       in: query
@@ -4854,6 +4864,7 @@ components:
             excluded: {type: integer, description: A calendar or a blackout excludes its time.}
             undecided: {type: integer, description: The leader has not decided it yet.}
             forgotten: {type: integer, description: 'It was decided, but its record is no longer kept, so it may have run.'}
+            shadow: {type: integer, description: 'The job was a shadow, so another scheduler may have run it.'}
           description: The number of fires in the range that are left out, by reason.
         backfill:
           type: object
@@ -5486,6 +5497,10 @@ components:
         last_line: {type: string, description: 'The last line of the output without colours, at most 300 characters. Only in lists with
             `last_line`.'}
         recovered: {type: boolean, description: 'For an execution that did not succeed: whether its job has worked since.'}
+        would_run_on:
+          type: array
+          items: {type: string}
+          description: 'For a fire of a shadow: the nodes on which it would have run. If there are none, `error` says why.'
     Executor:
       type: object
       description: What jobs can run.
@@ -5612,7 +5627,7 @@ components:
     GraphJob:
       type: object
       description: A job that has parents or dependents. `require` and `window` are null if it has no parents.
-      required: [name, status, disabled, running, parents, require, window, children]
+      required: [name, status, disabled, running, parents, require, window, children, shadow]
       properties:
         name: {type: string}
         status:
@@ -5631,6 +5646,7 @@ components:
         children:
           type: array
           items: {type: string}
+        shadow: {type: boolean}
         check:
           allOf:
           - {$ref: '#/components/schemas/Check'}
@@ -5760,7 +5776,7 @@ components:
         agent:
           type: object
           additionalProperties: {type: string}
-          description: The server's name and version, its store, and the time zone of jobs that have none.
+          description: The server's name and version, its store, the time zone of jobs that have none, and whether all servers know `shadows`.
         serf:
           type: object
           additionalProperties: {type: string}
@@ -5770,12 +5786,13 @@ components:
     JobCounts:
       type: object
       description: The number of jobs. `in_outage` counts the jobs that have failed, or did not run, and have not worked since.
-      required: [total, disabled, failing, in_outage]
+      required: [total, disabled, failing, in_outage, shadow]
       properties:
         total: {type: integer}
         disabled: {type: integer}
         failing: {type: integer}
         in_outage: {type: integer}
+        shadow: {type: integer, description: 'Shadows count in `total` and `disabled`, but in no other figure.'}
     JobLoad:
       type: object
       description: A job's number of fires, and the time of the first.

@@ -80,6 +80,8 @@ class Exporter:
         """Return the rows of a page. Reuses rows whose figures have not changed."""
         rows: dict[str, tuple[tuple[int, int], JobRow]] = {}
         for of in page:
+            if of.shadow:
+                continue
             held = self._rows.get(of.job)
             if held is None or held[0] != of.figures.age:
                 values = stored_quantiles(of, self._text.quantiles)

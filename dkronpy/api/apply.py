@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping, Sequence, Set
+from collections.abc import Callable, Mapping, Sequence, Set
 from dataclasses import dataclass
+from functools import partial
 from operator import attrgetter
 from typing import Any, Final, Literal, NamedTuple
 
@@ -202,7 +203,8 @@ async def checked_jobs(
 ) -> tuple[dict[str, RequestedJob], list[list[str]]]:
     """Return the `jobs` of a request by name, and the names in the order of `batches`. The jobs may only name these
     `calendars`, `channels` and `secrets`; None stands for any. Raises SpecError."""
-    now = context.services.now()
+    now, members = context.services.now(), context.services.cluster.members
+    check = partial(checked_job, now=now, calendars=calendars, channels=channels, secrets=secrets, members=members)
     checked: dict[str, RequestedJob] = {}
     places: dict[str, int] = {}
     errors: list[tuple[str, str]] = []
@@ -214,7 +216,7 @@ async def checked_jobs(
         places[name] = index
         stored = visibility.jobs.get(name)
         try:
-            job, warnings = _checked(data, stored, now, calendars, channels, secrets)
+            job, warnings = _checked(data, stored, check)
             checked[name] = RequestedJob(job, stored, warnings)
         except SpecError as error:
             errors += [(f"jobs.{index}.{field}".rstrip("."), message) for field, message in error.errors]
@@ -248,14 +250,7 @@ async def with_calendars(context: Context, calendars: Mapping[str, Any]) -> Excl
     return Exclusions(records)
 
 
-def _checked(
-    data: object,
-    stored: Versioned[Job] | None,
-    now: int,
-    calendars: Set[str],
-    channels: Set[str] | None,
-    secrets: Set[str] | None,
-) -> tuple[Job, list[FieldError]]:
+def _checked(data: object, stored: Versioned[Job] | None, check: Callable[..., Job]) -> tuple[Job, list[FieldError]]:
     """Return the job that a decoded object describes, and warnings. Raises SpecError with every problem, including
     unknown fields.
 
@@ -266,7 +261,7 @@ def _checked(
     errors = [found for found in unknown if found not in kept]
     fields = {field for field, _ in errors}
     try:
-        job = checked_job(data, now=now, old=old, calendars=calendars, channels=channels, secrets=secrets)
+        job = check(data, old=old)
     except SpecError as error:
         raise SpecError(errors + [(field, what) for field, what in error.errors if field not in fields]) from None
     if errors:

@@ -269,7 +269,7 @@ class HeatmapRoutes:
         loads: list[JobLoadShape] = []
         turn = time.monotonic() + _TURN
         for stored in self._context.jobs(request):
-            load = self._add(heat, stored.value, start, start + minutes * MINUTE)
+            load = None if stored.value.shadow else self._add(heat, stored.value, start, start + minutes * MINUTE)
             if load is not None:
                 loads.append(load)
             if time.monotonic() > turn:

@@ -15,12 +15,12 @@ from dkronpy.catalog.moves import check_edit
 from dkronpy.catalog.writing import (
     EditConflict,
     HasDependents,
-    IsExternal,
     JobError,
     JobNotFound,
     Owned,
     ParentNotFound,
     Writer,
+    check_startable,
     guard,
     is_owned,
 )
@@ -63,17 +63,19 @@ class Jobs(Writer):
         state: JobState | None = None,
         take: bool = False,
         since: int | None = None,
+        keep_shadow: bool = False,
         check: Callable[[Job | None], object] = lambda _: None,
     ) -> Written:
         """Create or replace a job. With `run`, also trigger it. `state` has the counters of a backup (restore). A new
         job also owes its fires after `since` (ns). `check` may raise an error that depends on the job that is replaced.
+        With `keep_shadow`, the job is a shadow if that one is.
 
         A job that comes from a directory is replaced only by one from there, or with `take`. Raises ParentNotFound,
         JobError (the parents form a loop), Owned, EditConflict."""
 
         def make(old: Job | None) -> Job:
             check(old)
-            return job
+            return kept_shadow(job, old) if keep_shadow else job
 
         return await self._write(job.name, make, by=by, expect=expect, run=run, state=state, take=take, begins=since)
 
@@ -142,8 +144,7 @@ class Jobs(Writer):
                     operations.append(Put(keys.state(name), encode(state)))
             group = None
             if run:
-                if job.external:
-                    raise IsExternal(name)
+                check_startable(job)
                 group = self._free_group(name, now)
                 guards.append(Guard(keys.trigger(name, group), 0))
                 trigger = TriggerRecord(now, Trigger.CREATE, by, asked=since)
@@ -252,6 +253,13 @@ class Jobs(Writer):
             raise error
         jobs = self._mirror.jobs
         return [guard(self._keys.job(name), jobs[name]) for name in _ancestors(self._mirror, job)]
+
+
+def kept_shadow(job: Job, old: Job | None) -> Job:
+    """Return a job whose author has not said whether it is a shadow. It stays what it is, so that nothing starts by
+    accident."""
+    shadow = old is not None and old.shadow
+    return job if job.shadow == shadow else msgspec.structs.replace(job, shadow=shadow)
 
 
 def parent_errors(

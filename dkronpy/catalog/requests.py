@@ -11,7 +11,7 @@ import msgspec
 
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.mirror import Mirror, Versioned
-from dkronpy.catalog.writing import IsExternal, JobError, JobNotFound, Writer, guard
+from dkronpy.catalog.writing import JobError, JobNotFound, Writer, check_startable, guard
 from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.credentials import Link, LinkSecret, is_signed, signature
 from dkronpy.model.execution import Execution, Trigger, execution_id
@@ -43,13 +43,12 @@ class Requests(Writer):
         """Request a run, and return its group. `make` returns the trigger for the job and the time (ns).
 
         The operations in `beside` are part of the same commit, which needs the `guards` to hold. If guards are given
-        and the commit conflicts, return None. Raises JobNotFound, IsExternal and what `make` raises."""
+        and the commit conflicts, return None. Raises JobNotFound, CannotStart and what `make` raises."""
         while True:
             job = self._mirror.jobs.get(name)
             if job is None:
                 raise JobNotFound(name)
-            if job.value.external:
-                raise IsExternal(name)
+            check_startable(job.value)
             now = self._now()
             record = _dated_after_job(make(job.value, now), job.value)
             group = self._free_group(name, record.at + 1 + now % GROUP_OFFSET if record.planned else now)

@@ -98,6 +98,8 @@ def changed_records(mirror: Mirror, after: int) -> tuple[dict[str, str], int]:
     for kind, id, record in shared_records(mirror):
         total += 1
         if record.revision > after:
-            value = with_counters(JobState(), record.value) if kind is keys.state else record.value
+            value = record.value.storable if kind is keys.job else record.value
+            if kind is keys.state:
+                value = with_counters(JobState(), record.value)
             changed[kind.key(id).removeprefix(keys.root)] = encode(value).decode()
     return changed, total

@@ -45,11 +45,18 @@ class RunsHere(JobError):
         )
 
 
-class IsExternal(JobError):
+class CannotStart(JobError):
     """No node runs the job, so it can't be started."""
 
-    def __init__(self, name: str) -> None:
-        super().__init__("executor", f"job {name!r} has the executor external: it runs elsewhere, so start it there")
+
+def check_startable(job: Job) -> None:
+    """Raise CannotStart if the job runs elsewhere, or is a shadow."""
+    name = job.name
+    if job.external:
+        raise CannotStart("executor", f"job {name!r} has the executor external: it runs elsewhere, so start it there")
+    if job.shadow:
+        fix = f"move it here from its old scheduler (dkron take {name}), or set shadow to false"
+        raise CannotStart("shadow", f"job {name!r} is a shadow, which starts nothing: {fix}")
 
 
 class WrongSide(JobError):

@@ -13,6 +13,7 @@ from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.output import Format, Listing, plain, state_style
 from dkronpy.cli.parser import add_command
 from dkronpy.cli.schedules import describe_fire
+from dkronpy.cli.shadows import require_shadows
 from dkronpy.cli.terminal import Progress
 from dkronpy.client import NotFound, Refused, Unavailable
 
@@ -31,9 +32,9 @@ Files are YAML or JSON: one job, a list of jobs, or several documents; - reads
 standard input. A directory stands for all .yml, .yaml and .json files in it.
 Documents with kind: group, calendar, channel, role or settings define those.
 
-Fields that a file leaves out get their defaults. Jobs that no file names stay
-as they are. If anything is invalid, nothing is written. A job that someone else
-changes in the meantime is not overwritten."""
+Fields that a file leaves out get their defaults, but a shadow stays one. Jobs
+that no file names stay as they are. If anything is invalid, nothing is written.
+A job that someone else changes in the meantime is not overwritten."""
 _KINDS: Final = ("group", "calendar", "channel", "role", "settings")
 _MANY: Final = 1000
 """With at least this many jobs, the server needs seconds, so show what it is doing."""
@@ -237,6 +238,8 @@ def _send(
 
 
 def _apply(context: Context, jobs: Sequence[Mapping[str, Any]], **options: Any) -> list[Applied]:
+    if any(job.get("shadow") for job in jobs):
+        require_shadows(context)
     try:
         return [*context.client.apply(jobs, **options)]
     except NotFound:

@@ -76,7 +76,7 @@ SECTIONS: Final = {
 }
 """The modules of all commands, as `dkron --help` groups them."""
 _MODULES: Final = {name: module for section in SECTIONS.values() for name, module in section.items()}
-_IN_JOB: Final = ("create", "edit", "triggers", "logs", "apply", "backfills", "graph", "pings")
+_IN_JOB: Final = ("create", "edit", "triggers", "logs", "apply", "backfills", "graph", "pings", "shadows")
 """The modules of the commands of `dkron job` that are not in `jobs`."""
 
 

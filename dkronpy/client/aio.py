@@ -147,6 +147,10 @@ class AsyncClient:
         """Disable an enabled job, or enable a disabled one."""
         return await self._ask("POST", f"{_job(name)}/toggle")
 
+    async def set_shadow(self, name: str, shadow: bool) -> Job:
+        """Make a job a shadow, or let it run. Its old scheduler, if it has one, is not told."""
+        return await self._ask("PATCH", _job(name), body={"shadow": shadow})
+
     async def run_job(
         self,
         name: str,

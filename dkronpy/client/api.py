@@ -149,6 +149,10 @@ class Client:
         """Disable an enabled job, or enable a disabled one."""
         return self._ask("POST", f"{_job(name)}/toggle")
 
+    def set_shadow(self, name: str, shadow: bool) -> Job:
+        """Make a job a shadow, or let it run. Its old scheduler, if it has one, is not told."""
+        return self._ask("PATCH", _job(name), body={"shadow": shadow})
+
     def run_job(
         self,
         name: str,

@@ -438,6 +438,8 @@ class Execution(TypedDict):
     """The last line of the output without colours, at most 300 characters. Only in lists with `last_line`."""
     recovered: NotRequired[bool]
     """For an execution that did not succeed: whether its job has worked since."""
+    would_run_on: NotRequired[list[str]]
+    """For a fire of a shadow: the nodes on which it would have run. If there are none, `error` says why."""
     output: str
     """Bytes that are not UTF-8 are shown as U+FFFD."""
     output_truncated: bool
@@ -534,6 +536,7 @@ class GraphJob(TypedDict):
     """Values: `all`, `any`."""
     window: str | None
     children: list[str]
+    shadow: bool
     check: NotRequired[str]
     """Not sent: the job itself has it."""
 

@@ -47,6 +47,8 @@ class ChangeKind(StrEnum):
     """The job has runs, but is no longer in the source's configuration."""
     TARGET = "target"
     """The job ran on one machine. Without tags, it runs on every node here."""
+    UNWATCHED = "unwatched"
+    """The job is a shadow, but the cluster can't find out what its old scheduler does."""
 
 
 class ImportChange(NamedTuple):

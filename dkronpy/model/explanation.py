@@ -30,7 +30,7 @@ _REASONS: Final[dict[str, str]] = {
     Reason.DELETED: "the job was deleted while it waited",
     Reason.NO_REPORT: "no host reported a run in time",
     Reason.DISABLED: "its parents would have started it, but it was disabled, or outside starts_at and expires_at",
-    Reason.SHADOW: "the job is a shadow",
+    Reason.SHADOW: "the job was a shadow",
 }
 _WAITING: Final[dict[str, str]] = {
     **_REASONS,
@@ -52,6 +52,7 @@ _ADVICE: Final[dict[str, str]] = {
     Reason.NO_REPORT: "Check that its host is up, and that its crontab still has the job.",
     Reason.OUTSIDE_WINDOW: f"{_IF_URGENT} A longer catchup window lets such runs start late.",
     Reason.NOT_WANTED: f"{_IF_URGENT} With another catchup policy, such runs start late.",
+    Reason.SHADOW: "",
 }
 
 
@@ -60,7 +61,7 @@ def as_error(obstacle: Obstacle) -> str:
     if obstacle.nodes:
         return f"it would have run on {', '.join(obstacle.nodes)}"
     if obstacle.otherwise:
-        return f"it would not have run anyway ({obstacle.otherwise})"
+        return f"it would not have run anyway: {why(Execution('', 0, state=State.SKIPPED, reason=obstacle.otherwise))}"
     if obstacle.in_flight:
         return f"run {obstacle.in_flight} is in flight"
     if obstacle.ahead:

@@ -95,3 +95,5 @@ class JobFigures(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     latencies: bytes = b""
     dsari_name: str = ""
     """`Job.dsari_name`, because the reader of a history has no definitions."""
+    shadow: bool = False
+    """`Job.shadow`, for the same reason."""

@@ -453,6 +453,8 @@ class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """How many successful runs in a row wrote output."""
     imported: tuple[int, str] = (0, "")
     """When (ns) the last run ended that was imported and counted, and its id."""
+    shadow_until: int = 0
+    """When (ns) the job last stopped being a shadow; 0 if it never did."""
 
 
 def last_of(state: JobState) -> RunMark | None:

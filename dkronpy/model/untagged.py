@@ -43,7 +43,7 @@ def multiplied(jobs: Sequence[Job], nodes: Sequence[Member]) -> list[str]:
     """Return the sorted names of those jobs without tags that now run more than once."""
     executors = {job.executor for job in jobs}
     several = {name for name in executors if sum(node.alive and node.can_run(name) for node in nodes) > 1}
-    return sorted(job.name for job in jobs if job.executor in several and not job.disabled)
+    return sorted(job.name for job in jobs if job.executor in several and not (job.disabled or job.shadow))
 
 
 def obstacle(job: Job, nodes: Sequence[Member]) -> str:

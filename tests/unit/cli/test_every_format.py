@@ -307,6 +307,10 @@ COMMANDS: dict[str, tuple[tuple[str, ...], dict[tuple[str, str], Any]]] = {
     "job delete": (("backup",), {("DELETE", "/v1/jobs/backup"): JOB}),
     "job ping": (("backup",), {("GET", "/v1/jobs/backup/ping"): PING}),
     "job run": (("backup",), {("POST", "/v1/jobs/backup/run"): {"run": {"group": 5}}}),
+    "job shadow": (
+        ("backup", "--off"),
+        {("PATCH", "/v1/jobs/backup"): JOB, ("GET", "/v1/jobs"): []},
+    ),
     "job toggle": (("backup",), {("POST", "/v1/jobs/backup/toggle"): JOB}),
     "job trigger": (("backup", "--at", "2026-11-21T12:30Z"), {("POST", "/v1/jobs/backup/run"): {"run": {"group": 5}}}),
     "keyring install": (("a2V5",), {("POST", "/v1/keyring/install"): KEYS}),
