@@ -9,7 +9,6 @@ from typing import Any, Final, cast
 
 import msgspec
 
-from dkronpy import __version__
 from dkronpy.catalog.job_names import other_name
 from dkronpy.catalog.jobs import MAX_ANCESTORS, MAX_DEPENDENTS, kept_shadow
 from dkronpy.catalog.mirror import Mirror
@@ -42,7 +41,7 @@ MAX_JOB: Final = 128_000
 """The most bytes in a stored definition. Its commit contains it twice: as the job and as the edit."""
 LEAST_MEMORY: Final = 1 << 20
 """A `mem_limit` (bytes) below this is probably meant in megabytes."""
-_BEFORE_SHADOWS: Final = frozenset({"0.1.0", "0.2.0"}) - {__version__}
+_BEFORE_SHADOWS: Final = frozenset({"0.1.0", "0.2.0"})
 """The releases that ignore the field `shadow` in a request."""
 
 
