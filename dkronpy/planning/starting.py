@@ -3,6 +3,7 @@ doesn't run."""
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Final
 
 import msgspec
@@ -64,12 +65,10 @@ def start(board: Board, step: Step, decision: Decision, now: int) -> None:
     if decision.reason is not None:
         _skip(board, step, decided, Blocker(decision.reason, decision.obstacle))
         return
+    if job.handover is not None and job.handover.elsewhere:
+        _start_beside(board, step, job, decided, job.handover.elsewhere)
+        return
     nodes, missing = find_nodes(board, job, decided)
-    if job.handover is not None and nodes:
-        nodes = [node for node in nodes if node not in job.handover.elsewhere]
-        if not nodes:
-            _skip(board, step, decided, _in_shadow(board, job, decided, None))
-            return
     no_node = missing is not None and missing.reason is Reason.NO_TARGET
     blocker = find_blocker(board, job, new=True)
     if blocker is not None and (refusal := _may_not_queue(board, job, blocker, trigger, no_node=no_node)) is not None:
@@ -89,6 +88,17 @@ def start(board: Board, step: Step, decision: Decision, now: int) -> None:
         launch(board, step, job, decided, nodes)
         if now - fire > job.grace and trigger is Trigger.SCHEDULE:
             step.set_state(board.states, job.name, started_late(board, board.state(job.name), job, fire, group))
+
+
+def _start_beside(board: Board, step: Step, job: Job, decided: Execution, elsewhere: Collection[str]) -> None:
+    """Start a fire that another scheduler runs on some nodes. It can't wait: a queued run goes to all of them."""
+    nodes, missing = find_nodes(board, job, decided)
+    if missing is not None:
+        _record(board, step, give_up(decided, job, missing, decided.decided))
+    elif left := [node for node in nodes if node not in elsewhere]:
+        launch(board, step, job, decided, left)
+    else:
+        _skip(board, step, decided, _in_shadow(board, job, decided, None))
 
 
 def _in_shadow(board: Board, job: Job, decided: Execution, reason: Reason | None) -> Blocker:

@@ -138,6 +138,4 @@ def _between(job: Job, start: int, cuts: Mapping[str, int]) -> Job:
     if not switched or len(switched) == len(cuts):
         return replace(late, shadow=job.shadow != bool(switched))
     elsewhere = tuple(sorted(cuts.keys() - switched if job.shadow else switched))
-    # A run that waited in the queue would later go to all nodes.
-    unqueued = replace(late, concurrency=Concurrency.ALLOW, concurrency_groups=())
-    return replace(unqueued, shadow=False, handover=Handover(elsewhere=elsewhere))
+    return replace(late, shadow=False, handover=Handover(elsewhere=elsewhere))

@@ -88,6 +88,15 @@ def test_fires_that_have_waited_run_whatever_the_policies(concurrency: Concurren
     world.check()
 
 
+@pytest.mark.parametrize("seed", range(6))
+def test_a_queue_sends_no_fire_to_a_machine_that_has_run_it(seed: int) -> None:
+    world = Moving(seed, nodes=3, concurrency=Concurrency.QUEUE)
+    for _ in range(2):
+        world.wait(3)
+        world.switch(outage=2)
+    world.check()
+
+
 def test_a_shadow_records_where_it_would_have_run() -> None:
     world = Moving(2, nodes=2)
     world.faults = False
