@@ -6,7 +6,7 @@ import asyncio
 import logging
 from collections.abc import Callable, Iterable, Sequence
 from itertools import islice
-from typing import Final
+from typing import Final, NamedTuple
 
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import encode
@@ -22,7 +22,7 @@ from dkronpy.model.execution import Execution, State, Trigger
 from dkronpy.model.job import Job
 from dkronpy.model.moving import OUTPUT_TAIL, Move, Observation, OldRun
 from dkronpy.planning.backlog import cut, owed_ranges
-from dkronpy.store.contract import MAX_BYTES, MOST, Conflict, Entry, Guard, Put, Store, TooLarge
+from dkronpy.store.contract import MAX_BYTES, MOST, Entry, Guard, Put, Store, TooLarge
 
 log = logging.getLogger(__name__)
 
@@ -32,6 +32,15 @@ _PAGE: Final = 1000
 _SAME_FIRE: Final = 1000
 """By how many ns the group of a run may be later than its fire."""
 _NOT_RUN: Final = frozenset({State.SKIPPED, State.MISSED})
+
+
+class _Folded(NamedTuple):
+    """A job's new record, and how it is written."""
+
+    job: str
+    record: ComparisonRecord
+    guards: list[Guard]
+    put: Put
 
 
 class Comparisons(Writer):
@@ -79,7 +88,7 @@ class Comparisons(Writer):
 
     async def _add(self, by_job: dict[str, list[Observation]], *, copied: bool) -> bool:
         """Return False if another server has changed one of the records or moves."""
-        changed: list[tuple[str, ComparisonRecord, list[Guard], Put]] = []
+        changed: list[_Folded] = []
         for name, observations in by_job.items():
             move, old = move_of(self._mirror, name), self._current(name)
             if move is None or (job := self._mirror.jobs[name].value).parents:
@@ -92,20 +101,18 @@ class Comparisons(Writer):
             for seen in _in_turns(observations):
                 await self._fold(record, job, move, [s for s in seen if admit(record, s, self._now(), copied=copied)])
             if copied or is_news(old, record):
-                changed.append((name, record, guards, Put(key, encode(record))))
+                changed.append(_Folded(name, record, guards, Put(key, encode(record))))
         while changed:
-            count = _fitting([len(put.value) for *_, put in changed])
+            count = _fitting([len(each.put.value) for each in changed])
             batch, changed = changed[:count], changed[count:]
             try:
-                revision = await self._store.commit([g for *_, of, _ in batch for g in of], [put for *_, put in batch])
-            except Conflict as conflict:
-                entry = await self._store.get(conflict.key)
-                await self._mirror.reached(0 if entry is None else entry.revision)
-                return False
+                revision = await self._commit([g for each in batch for g in each.guards], [each.put for each in batch])
             except TooLarge as error:
-                log.warning("the comparison is too large to be stored: %s", error, extra={"job": batch[0][0]})
+                log.warning("the comparison is too large to be stored: %s", error, extra={"job": batch[0].job})
                 continue
-            self._known |= {name: Versioned(record, revision) for name, record, *_ in batch}
+            if revision is None:
+                return False
+            self._known |= {each.job: Versioned(each.record, revision) for each in batch}
         return True
 
     def _current(self, name: str) -> ComparisonRecord | None:
@@ -116,7 +123,7 @@ class Comparisons(Writer):
     def _decoded(self, entry: Entry) -> tuple[str, Versioned[ComparisonRecord]]:
         name = self._keys.split(entry.key)[1]
         known = self._known.get(name)
-        if known is None or known.revision < entry.revision:
+        if known is None or known.revision != entry.revision:
             known = Versioned(self._keys.comparison.decode(entry.value), entry.revision)
         return name, known
 
@@ -168,7 +175,7 @@ class Comparisons(Writer):
     def _decided(self, job: Job, move: Move) -> int:
         """Return the time up to which all of the job's fires are decided and stored."""
         cursor, state = self._mirror.cursor, self._mirror.states.get(job.name)
-        if cursor is None or state is None or state.value.adopted < job.since or job.waits or move.switch is not None:
+        if cursor is None or state is None or state.value.adopted != job.since or job.waits or move.switch is not None:
             return 0
         behind, now = max(cursor.value.after(job.name), state.value.decided, job.since), self._now()
         owed = [after for after, _ in owed_ranges(job.name, cursor.value, state.value, ())]
@@ -201,12 +208,12 @@ class Comparisons(Writer):
                 last[execution.fire, execution.node] = execution
         ended = [e for e in last.values() if e.state.final and e.state.ran and e.state is not State.LOST]
         outputs = await self._history.outputs([e.key for e in ended], tail=4 * OUTPUT_TAIL) if ended else {}
-        results: dict[int, list[OldRun]] = {}
+        results: dict[int, list[OldRun]] = {fire: [] for fire, _ in last}
         for e in ended:
             text = outputs[e.key].data.decode(errors="replace") if e.key in outputs else ""
             output = text if text or not e.output_size else None
             run = OldRun(e.fire, e.node, success=e.success, exit_code=e.exit_code, output=output)
-            results.setdefault(e.fire, []).append(run)
+            results[e.fire].append(run)
         return results
 
 

@@ -107,7 +107,7 @@ class Matcher:
         lane.previous = own.at
         lane.fires.append(fire)
         for run in list(lane.runs):
-            if fire in lane.fires and self._is_free(fire, run.node):
+            if fire in lane.fires and run.node not in fire.seen:
                 lane.runs.remove(run)
                 self._match(fire, run)
         if len(lane.fires) > MAX_OPEN:
@@ -135,9 +135,9 @@ class Matcher:
     def _run(self, old: OldRun) -> None:
         lane, run = self._lane, OldStart(old.started, old.node if not self._node else "", old.finished or 0)
         meant = (old.fire or old.started) + _ROUNDING
-        free = [fire for fire in lane.fires if fire.at <= meant and self._is_free(fire, run.node)]
-        # A late run from before a cut is not a second run of a fire after it.
-        fire = max(free, key=lambda fire: (fire.role is not FireRole.TAKEN, fire.at), default=None)
+        free = [fire for fire in lane.fires if fire.at <= meant and run.node not in fire.seen]
+        fire = max(free, key=_claim, default=None)
+        self._end_flights(old.started)
         if fire is not None:
             self._match(fire, run)
         elif lane.queued and old.started - lane.ended <= self._terms.slack:
@@ -150,13 +150,6 @@ class Matcher:
         lane.queued = False
         if old.running or old.finished is not None:
             lane.flights = [*lane.flights, run][-MAX_FLIGHTS:]
-
-    def _is_free(self, fire: OpenFire, node: str) -> bool:
-        """Whether a run on this node can belong to the fire."""
-        if node in fire.seen:
-            return False
-        # With random nodes, a run on another node may as well be that of the next fire.
-        return not (self._terms.picks and fire.nodes and len(fire.seen) >= len(fire.nodes) and self._terms.interval)
 
     def _match(self, fire: OpenFire, run: OldStart) -> None:
         if fire.role is FireRole.BESIDE:
@@ -209,9 +202,7 @@ class Matcher:
                 lane.runs = [run for run in lane.runs if not run.node or run.started > started + SECOND // 2]
                 self._lone(self._detective.lone_run(started))
         self._settle(time)
-        if ended := [run.finished for run in lane.flights if 0 < run.finished <= time]:
-            lane.ended = max(lane.ended, *ended)
-            lane.flights = [run for run in lane.flights if not 0 < run.finished <= time]
+        self._end_flights(time)
 
     def _close(self, fire: OpenFire) -> None:
         """Count a fire for which no more runs can come."""
@@ -230,7 +221,7 @@ class Matcher:
                 self._differ(fire.at, MismatchKind.MISSED, cause, self._node)
         elif lane.absent:
             cause = MismatchCause.GONE if lane.present else MismatchCause.NODE_MISSING_THERE
-            self._differ(fire.at, self._unrun(fire.at), cause, self._node)
+            self._give_up(Mismatch(fire.at, MismatchKind.ONLY_HERE, cause, self._node, detail=self._node))
         elif fire.overlapped and fire.role is FireRole.SHADOW and terms.job.concurrency in _WAITS:
             note(lane, Remark.OVERLAP)
         elif fire.overlapped:
@@ -298,6 +289,12 @@ class Matcher:
 
         lane.flights = [landed(flight) for flight in lane.flights]
 
+    def _end_flights(self, time: int) -> None:
+        lane = self._lane
+        if ended := [run.finished for run in lane.flights if 0 < run.finished <= time]:
+            lane.ended = max(lane.ended, *ended)
+            lane.flights = [run for run in lane.flights if not 0 < run.finished <= time]
+
     def _busy(self, at: int) -> bool:
         """Whether a run in flight may keep the old scheduler from starting another, which it never does for cron."""
         lane = self._lane
@@ -313,9 +310,6 @@ class Matcher:
 
     def _differ(self, at: int, kind: MismatchKind, cause: MismatchCause, detail: str = "") -> None:
         self.differ(Mismatch(at, kind, cause, self._node, detail=detail))
-
-    def _unrun(self, at: int) -> MismatchKind:
-        return MismatchKind.MISSED if 0 < self._terms.move.cut < at else MismatchKind.ONLY_HERE
 
     def _gap(self, after: int, until: int) -> None:
         gaps = self._lane.gaps
@@ -333,6 +327,11 @@ def unpaired(half: Mismatch, cut: int) -> Mismatch:
     if half.kind is MismatchKind.ONLY_HERE and 0 < cut < half.at:
         return Mismatch(half.at, MismatchKind.MISSED, half.cause, half.node, half.offset, half.detail)
     return half
+
+
+def _claim(fire: OpenFire) -> tuple[bool, bool, int]:
+    """Sorts last the fire that a run most likely belongs to. A run that is late is no second run of a later fire."""
+    return len(fire.seen) < max(len(fire.nodes), 1), fire.role is not FireRole.TAKEN, fire.at
 
 
 def _some(nodes: set[str]) -> str:

@@ -39,13 +39,13 @@ _TIME: Final = re.compile(
 """Dates, times of day, times since the epoch, and durations."""
 
 OwnResults = Mapping[int, Sequence[OldRun]]
-"""By fire, the last attempt on each node of the runs here that have ended."""
+"""By fire, the last attempt on each node of the runs here that have ended. Lost ones are left out."""
 
 
 def remember(record: ComparisonRecord, node: str, runs: Sequence[OldRun]) -> None:
     """Keep the results of the newest of these old runs."""
     lane = record.lanes[node]
-    ended = [run for run in runs if not run.running and (run.success, run.exit_code, run.output) != (None,) * 3]
+    ended = [run for run in runs if not run.running and _has_result(run)]
     digests = {digest.started: digest for digest in (*lane.last_results, *map(_digest, ended[-LAST_RUNS:]))}
     lane.last_results = [digests[started] for started in sorted(digests)[-LAST_RUNS:]]
     newest = max((lane.last_results[-1].started for lane in record.lanes.values() if lane.last_results), default=0)
@@ -60,10 +60,12 @@ def compare_results(record: ComparisonRecord, node: str, runs: Sequence[OldRun],
     waiting: list[AwaitedResult] = []
     for awaited in lane.awaited:
         old = olds.get((awaited.started, awaited.node))
-        if awaited.started and (old is None or not (old.running or _digest(old) != _nothing(old))):
+        if awaited.started and (old is None or not (old.running or _has_result(old))):
             continue
         if awaited.fire not in own or (old is not None and old.running):
             waiting += [awaited] if awaited.fire + PATIENCE > lane.until else []
+            continue
+        if not own[awaited.fire]:
             continue
         mine = next((run for run in own[awaited.fire] if run.node == awaited.node), own[awaited.fire][0])
         here, there = _digest(mine), lane.last_results if old is None else [_digest(old)]
@@ -104,8 +106,8 @@ def _digest(run: OldRun) -> RunDigest:
     return RunDigest(run.started, success, run.exit_code, exact, timeless)
 
 
-def _nothing(run: OldRun) -> RunDigest:
-    return RunDigest(run.started, None, None, None, None)
+def _has_result(run: OldRun) -> bool:
+    return (run.success, run.exit_code, run.output) != (None, None, None)
 
 
 def _same_end(here: RunDigest, there: RunDigest) -> bool:
