@@ -47,7 +47,7 @@ class ComparisonRoutes:
     @needs(Need.VIEW)
     async def all(self, request: web.Request) -> web.Response:
         """List the comparisons, the worst first."""
-        if named := request.query.getall("job", []):
+        if named := request.query.getall("job", ()):
             jobs = [self._compared(request, name) for name in dict.fromkeys(named)]
         else:
             jobs = [job.value for job in self._context.jobs(request) if self._is_compared(job.value)]

@@ -173,13 +173,15 @@ class Comparisons(Writer):
                 fold_results(record, Terms(job, move), one, results)
 
     def _decided(self, job: Job, move: Move) -> int:
-        """Return the time up to which all of the job's fires are decided and stored."""
+        """Return the time up to which all of the job's fires are decided and stored, and none still waits."""
         cursor, state = self._mirror.cursor, self._mirror.states.get(job.name)
         if cursor is None or state is None or state.value.adopted != job.since or job.waits or move.switch is not None:
             return 0
         behind, now = max(cursor.value.after(job.name), state.value.decided, job.since), self._now()
         owed = [after for after, _ in owed_ranges(job.name, cursor.value, state.value, ())]
-        return next(Terms(job, move).times(min([behind, *owed]), now), now + 1) - 1
+        undecided = next(Terms(job, move).times(min([behind, *owed]), now), now + 1)
+        in_store = (stored.value for stored in self._mirror.executions.get(job.name, {}).values())
+        return min([undecided, *(execution.fire for execution in in_store if _may_be_missed(execution))]) - 1
 
     async def _executions(self, name: str, after: int, until: int, first: int) -> list[Execution]:
         """Return the job's records in (after, until], and a merged one that has the `first` fire. A record is in the
@@ -215,6 +217,11 @@ class Comparisons(Writer):
             run = OldRun(e.fire, e.node, success=e.success, exit_code=e.exit_code, output=output)
             results[e.fire].append(run)
         return results
+
+
+def _may_be_missed(execution: Execution) -> bool:
+    unstarted = execution.waits or (execution.state is State.DISPATCHED and execution.attempt == 1)
+    return unstarted and execution.trigger is Trigger.SCHEDULE
 
 
 def _in_turns(observations: Sequence[Observation]) -> list[list[Observation]]:

@@ -78,6 +78,8 @@ def compare(context: Context, arguments: Namespace) -> Exit:
         from dkronpy.cli.compare_logs import send_logs
 
         send_logs(context, arguments.log, names, node=arguments.node, timezone=arguments.timezone)
+    if lacking := client.refresh_comparisons():
+        context.note(f"dkron: this may not be current: {plain(lacking)}")
     details = [client.comparison(name, agreed_for=agreed_for) for name in names]
     shown: Sequence[Comparison] = details or client.comparisons(agreed_for=agreed_for)
     green = [each["job"] for each in shown if each["status"] == "green"]
@@ -138,7 +140,7 @@ def _list(context: Context, comparisons: Sequence[Comparison]) -> None:
         for line in wrapped(plain(summary), max(output.terminal.size[0] - 2, 20)):
             output.line(f"  {line}")
     output.line()
-    output.line(", ".join(f"{count} {status}" for status, count in Counter(map(_status, comparisons)).items()))
+    output.line(", ".join(f"{status}: {count}" for status, count in Counter(map(_status, comparisons)).items()))
 
 
 def _status(comparison: Comparison) -> str:
@@ -192,13 +194,8 @@ _LISTING: Final = Listing(
 
 
 def _fields(details: ComparisonDetails) -> list[Field]:
-    counterpart, move, outputs = details["counterpart"], details["move"], details["outputs"]
-    there = counterpart and (
-        counterpart["scheduler"],
-        counterpart["place"],
-        counterpart["schedule"],
-        counterpart["name"],
-    )
+    move, outputs = details["move"], details["outputs"]
+    there: Mapping[str, Any] = details["counterpart"] or {}
     differences = [
         f"{show_time(each['at'])}  {each['node'] + '  ' if each['node'] else ''}{each['message']}"
         for each in details["differences"]
@@ -210,7 +207,9 @@ def _fields(details: ComparisonDetails) -> list[Field]:
         Field("Status", f"{_status(details)}. {details['summary']}", _STYLES.get(_status(details), "")),
         Field("Runs", details["side"].replace("_", " ")),
         Field("Follows", ", ".join(details["follows"])),
-        Field("Counterpart", "  ".join(filter(None, there or ()))),
+        Field(
+            "Counterpart", "  ".join(there[key] for key in ("scheduler", "place", "schedule", "name") if there.get(key))
+        ),
         Field("Switched", show_time(move["cut"]) if move and move["cut"] else ""),
         Field("Switch waits", move["waiting"] if move else ""),
         Field("Called off", move["failure"] if move else "", "red"),

@@ -135,7 +135,8 @@ def _batches(observations: Sequence[Observation]) -> Iterator[list[Observation]]
             size += len(msgspec.json.encode(piece))
             if size >= PIECE // 2:
                 yield batch
-                batch, size = [], 0
+                batch = []
+                size = 0
     if batch:
         yield batch
 
@@ -146,7 +147,8 @@ def _pieces(seen: Observation) -> Iterator[Observation]:
     for run in seen.runs:
         if size >= PIECE // 2 and since < runs[-1].started < run.started:
             yield replace(seen, since=since, until=runs[-1].started, runs=tuple(runs))
-            since, size, runs = runs[-1].started, 0, []
+            since, size = runs[-1].started, 0
+            runs = []
         runs.append(replace(run, output=run.output[-OUTPUT_TAIL:]) if run.output else run)
         size += len(msgspec.json.encode(runs[-1]))
     yield replace(seen, since=since, runs=tuple(runs))

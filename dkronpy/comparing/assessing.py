@@ -7,8 +7,6 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
-import msgspec
-
 from dkronpy.comparing.causes import HOUR, REACH
 from dkronpy.comparing.folding import MAX_LANES
 from dkronpy.comparing.matching import unpaired
@@ -128,7 +126,7 @@ def agreed_time(lane: Lane, since: int) -> int:
 def tally_of(lanes: Iterable[Lane], cut: int) -> Tally:
     """Return the sum of the lanes' counts, with the differences whose other half may still come."""
     lanes = list(lanes)
-    total = Tally(*map(sum, zip(*(msgspec.structs.astuple(lane.tally) for lane in lanes), strict=True)))
+    total = Tally(**{name: sum(getattr(lane.tally, name) for lane in lanes) for name in Tally.__struct_fields__})
     for lane in lanes:
         for half in lane.lone:
             total.count(unpaired(half, cut).kind)
@@ -161,11 +159,10 @@ def _counted(job: Job, record: ComparisonRecord) -> tuple[dict[str, Lane], list[
     """Return the lanes that count, and the machines in files that have no node of their name. Those replace the nodes
     on which the job was never seen."""
     lanes = record.lanes
-    stand_ins = [node for node, lane in lanes.items() if node and lane.copied and not lane.named and record.nodes]
-    if picks(job):
-        stand_ins = []
+    by_name = bool(record.nodes) and not picks(job)
+    stand_ins = [node for node, lane in lanes.items() if by_name and node and lane.copied and not lane.named]
     unseen = [node for node, lane in lanes.items() if not lane.present]
-    whole = any(lane.copied for lane in lanes.values()) and (picks(job) or "" in lanes or not record.nodes)
+    whole = any(lane.copied for lane in lanes.values()) and (not by_name or "" in lanes)
     if whole or (stand_ins and len(unseen) <= len(stand_ins)):
         lanes = {node: lane for node, lane in lanes.items() if lane.present} or lanes
     return lanes, sorted(stand_ins)

@@ -64,7 +64,9 @@ class Matcher:
         lane.start = lane.until = start
         edge = list(self._terms.times(start - self._terms.late, start))[-MAX_OPEN:]
         lane.fires = [OpenFire(at, FireRole.UNRECORDED) for at in edge]
-        lane.runs, lane.flights, lane.queued = [], [], False
+        lane.runs = []
+        lane.flights = []
+        lane.queued = False
 
     def advance(self, fires: Iterable[OwnFire], runs: Sequence[OldRun], until: int) -> None:
         """Take in the fires and runs between the lane's end and `until`. Earlier runs may say when they have ended."""

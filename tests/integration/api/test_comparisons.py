@@ -90,6 +90,11 @@ async def test_only_fires_that_are_decided_and_stored_count(api: TestClient, nod
     assert await node.catalog.comparisons.wanted_since() == {"a": fires[4] - 1}
 
     await decide(node, end, *map(skipped, fires[4:]))
+    await node.fly(Execution("a", fires[7], state=State.QUEUED, reason=Reason.NO_TARGET, fire=fires[7]))
+    await node.catalog.comparisons.add([seen(fires, end)])
+    assert await counts(api) == {"both": 7}
+
+    await node.finish(skipped(fires[7]))
     await node.catalog.comparisons.add([seen(fires, end)])
     assert await counts(api) == {"both": 10}
 

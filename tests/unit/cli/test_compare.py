@@ -33,6 +33,7 @@ def comparisons(server: FakeServer) -> None:
         listed.append(details(sides))
         server.on("GET", f"/v1/jobs/{name}/comparison", listed[-1])
     server.on("GET", "/v1/comparisons", listed)
+    server.on("POST", "/v1/comparisons/refresh", {"lacking": ""})
     server.on("POST", "/v1/comparisons", Answer(status=204))
 
 
@@ -49,7 +50,7 @@ def test_the_table_names_each_cause_once(dkron: Dkron, monkeypatch: pytest.Monke
         "backup, report",
         "  Earlier there by 1h: the time zones differ; set the job's timezone to Europe/Berlin.",
         "",
-        "2 differs, 1 green",
+        "differs: 2, green: 1",
     ]
     header, first, *_ = (line.split("\t") for line in dkron("compare").out.splitlines())
     assert {"job": "backup", "earlier": "2", "cause": "time_zone"}.items() <= dict(
@@ -70,6 +71,12 @@ def test_green_prints_only_names(dkron: Dkron, server: FakeServer) -> None:
     assert dkron("compare", "--green", "backup").out == ""
     server.on("GET", "/v1/comparisons", [])
     assert dkron("compare").code == 1
+
+
+def test_it_says_if_the_look_has_failed(dkron: Dkron, server: FakeServer) -> None:
+    server.on("POST", "/v1/comparisons/refresh", {"lacking": "the lead is changing"})
+    result = dkron("compare", "--green")
+    assert (result.out, result.err) == ("cleanup\n", "dkron: this may not be current: the lead is changing\n")
 
 
 def test_forget_checks_all_names_first(dkron: Dkron, server: FakeServer) -> None:
