@@ -195,7 +195,6 @@ _LISTING: Final = Listing(
 
 def _fields(details: ComparisonDetails) -> list[Field]:
     move, outputs = details["move"], details["outputs"]
-    there: Mapping[str, Any] = details["counterpart"] or {}
     differences = [
         f"{show_time(each['at'])}  {each['node'] + '  ' if each['node'] else ''}{each['message']}"
         for each in details["differences"]
@@ -207,9 +206,7 @@ def _fields(details: ComparisonDetails) -> list[Field]:
         Field("Status", f"{_status(details)}. {details['summary']}", _STYLES.get(_status(details), "")),
         Field("Runs", details["side"].replace("_", " ")),
         Field("Follows", ", ".join(details["follows"])),
-        Field(
-            "Counterpart", "  ".join(there[key] for key in ("scheduler", "place", "schedule", "name") if there.get(key))
-        ),
+        Field("Counterpart", _counterpart(details)),
         Field("Switched", show_time(move["cut"]) if move and move["cut"] else ""),
         Field("Switch waits", move["waiting"] if move else ""),
         Field("Called off", move["failure"] if move else "", "red"),
@@ -222,6 +219,12 @@ def _fields(details: ComparisonDetails) -> list[Field]:
         Field("Output there", outputs["there"] or "(none)" if outputs else ""),
         Field("Output here", outputs["here"] or "(none)" if outputs else ""),
     ]
+
+
+def _counterpart(details: ComparisonDetails) -> str:
+    if (there := details["counterpart"]) is None:
+        return ""
+    return "  ".join(part for part in (there["scheduler"], there["place"], there["schedule"], there["name"]) if part)
 
 
 def _period(details: ComparisonDetails) -> str:

@@ -10,7 +10,9 @@ import msgspec
 import pytest
 
 from dkronpy.comparing.folding import MAX_LANES, is_news, needed_since
-from dkronpy.comparing.terms import OwnFire
+from dkronpy.comparing.terms import OwnFire, Terms, own_fires
+from dkronpy.history.rules import merged
+from dkronpy.model.execution import Execution, Obstacle, State
 from dkronpy.model.job import Concurrency, Handover
 from dkronpy.model.moving import OldRun
 from dkronpy.model.units import SECOND
@@ -252,3 +254,16 @@ def test_the_first_runs_here_meet_the_last_ones_there(there: list[str], exit_cod
     sides.results = {at: [OldRun(at, "a", exit_code=exit_code, output="new")] for at in fires}
     sides.see([], DAY, after=2 * HOUR)
     assert (sides.differences(), sides.counts()["results"]) == (differences, 3)
+
+
+def test_merged_records_keep_why_a_shadow_would_not_have_run() -> None:
+    sides = two_sides("0 * * * *")
+    fires = sides.fires(4 * HOUR)
+    obstacles = [Obstacle(nodes=("a",)), Obstacle(nodes=("b",)), *[Obstacle(otherwise="excluded")] * 2]
+    first, second, third, fourth = (
+        Execution("job", at, state=State.SKIPPED, reason="shadow", fire=at, obstacle=obstacle)
+        for at, obstacle in zip(fires, obstacles, strict=True)
+    )
+    records = [record for record in (merged(first, second), merged(second, third), merged(third, fourth)) if record]
+    own = own_fires(Terms(sides.job, sides.move), records, START, START + 4 * HOUR)
+    assert [(fire.recorded, fire.reason) for fire in own] == [(True, "")] * 2 + [(True, "excluded")] * 2
