@@ -92,6 +92,8 @@ class Moves(Writer):
             if job.shadow == shadow:
                 if move.switch is not None:
                     raise _being_switched(job)
+                if not shadow and not move.cut:
+                    raise WrongSide("", f"job {name!r} runs on both sides: to keep only this one, stop it there")
                 return (), move
             if job.source:
                 raise Owned.job(job)

@@ -59,6 +59,7 @@ SECTIONS: Final = {
     },
     "data": {
         "import": "imports",
+        "compare": "compare",
         "take": "switches",
         "give-back": "switches",
         "backup": "backup",

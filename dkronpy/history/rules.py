@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from dkronpy.history.contract import DayCount
-from dkronpy.model.execution import Execution, State
+from dkronpy.model.execution import Execution, Obstacle, State
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -146,18 +146,22 @@ def merged(older: Execution, newer: Execution) -> Execution | None:
         epoch=newer.epoch,
         last=max(_end(older), _end(newer)),
         count=older.count + newer.count,
+        obstacle=Obstacle(otherwise=otherwise) if (otherwise := _otherwise(older)) else None,
     )
 
 
 def _alike(one: Execution, other: Execution) -> bool:
     """Whether both are fires of the same job that did not run for the same reason."""
-    return one.state in IDLE and (one.job, one.attempt, one.node, one.state, one.reason) == (
-        other.job,
-        other.attempt,
-        other.node,
-        other.state,
-        other.reason,
-    )
+    return one.state in IDLE and _kind(one) == _kind(other)
+
+
+def _kind(record: Execution) -> tuple[object, ...]:
+    return record.job, record.attempt, record.node, record.state, record.reason, _otherwise(record)
+
+
+def _otherwise(record: Execution) -> str:
+    """Return why a shadow would not have run. A comparison with a copy of old records needs that for every fire."""
+    return "" if record.obstacle is None else record.obstacle.otherwise
 
 
 def _end(execution: Execution) -> int:

@@ -67,6 +67,7 @@ STEPS: list[tuple[str, str, str, Any, tuple[str, str, str]]] = [
     ),
     ("cancelBackfill", "DELETE", "/v1/jobs/a/backfill", None, ("ended", "backfill", "a")),
     ("setCounterpart", "PUT", "/v1/jobs/a/counterpart", {"scheduler": "cron", "name": "date"}, ("changed", "job", "a")),
+    ("addObservations", "POST", "/v1/comparisons", {"observations": [{"job": "a"}]}, ("imported", "job", "a")),
     ("giveBack", "POST", "/v1/jobs/a/give-back", {"by_hand": True}, ("switched", "job", "a")),
     ("finishSwitch", "POST", "/v1/jobs/a/switch", None, ("switched", "job", "a")),
     ("takeOver", "POST", "/v1/jobs/a/take", None, ("switched", "job", "a")),

@@ -215,6 +215,12 @@ async def test_an_edit_does_not_change_sides(stage: Stage, api: TestClient) -> N
         assert response.status == 200
 
 
+async def test_a_job_that_runs_on_both_sides_is_not_reported_as_taken(stage: Stage, api: TestClient) -> None:
+    await stage.add(shadow=False)
+    async with api.post("/v1/jobs/a/take") as response:
+        assert "runs on both sides" in await problem(response, 409)
+
+
 async def test_only_admins_name_counterparts(signed_in: SignedIn) -> None:
     await signed_in.job("a")
     await signed_in.role("team", level="editor", jobs=["a"])

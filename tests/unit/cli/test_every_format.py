@@ -45,6 +45,7 @@ OTHERS = {
     "dkron job create": "test_create.py",
     "dkron job edit": "test_edit.py",
     "dkron job take": "test_commands.py",
+    "dkron compare": "test_compare.py",
     "dkron take": "test_switches.py",
     "dkron give-back": "test_switches.py",
     "dkron drill": "test_drill.py",
