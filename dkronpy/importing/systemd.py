@@ -23,10 +23,12 @@ from dkronpy.importing.unit_files import (
     bare,
     find,
     load,
+    owner_of,
     search_path,
     time_span,
 )
 from dkronpy.importing.unit_service import add_service, report_left_out
+from dkronpy.model.moving import Counterpart, OldScheduler
 from dkronpy.model.names import Names
 from dkronpy.model.scalars import as_switch
 from dkronpy.model.units import SECOND, format_duration
@@ -35,6 +37,8 @@ from dkronpy.schedule import local_zone
 _TIMER: Final = frozenset(
     {*TIMES, "Unit", "RandomizedDelaySec", "FixedRandomDelay", "RandomizedOffsetSec", "Persistent", "AccuracySec"}
 )
+_TIMING: Final = (*TIMES, "AccuracySec", "RandomizedDelaySec", "Persistent", "Unit")
+"""What it takes to recognise a timer's runs in a copy of the journal."""
 _STARTS: Final = ("OnActiveSec", "OnBootSec", "OnStartupSec")
 _REPEATS: Final = ("OnUnitActiveSec", "OnUnitInactiveSec")
 _EVENTS: Final = ("OnClockChange", "OnTimezoneChange")
@@ -82,6 +86,17 @@ def _job(draft: JobDraft, timer: Unit, folders: Sequence[Path], now: int) -> Non
         draft.document["displayname"] = description
     draft.document["metadata"] = {"imported_from": str(timer.path)}
     report_left_out(draft, timer, "Timer", _TIMER)
+    draft.counterpart = _counterpart(timer, folders[0], expand)
+
+
+def _counterpart(timer: Unit, folder: Path, expand: Specifiers) -> Counterpart | None:
+    """Return None for a timer of users' systemd that is not in a home: it is unknown whose it is."""
+    owner = owner_of(folder)
+    if owner is None and folder.match("systemd/user"):
+        return None
+    settings = (f"{key}={one.read(expand)}" for key in _TIMING for one in timer.all("Timer", key))
+    user = owner.pw_name if owner else ""
+    return Counterpart(OldScheduler.SYSTEMD, timer.name, user=user, schedule="; ".join(settings))
 
 
 def _description(unit: Unit) -> str:
