@@ -2,19 +2,15 @@
 
 from __future__ import annotations
 
-import os
-import ssl
 from collections.abc import Sequence
-from pathlib import Path
 from typing import Final
 from urllib.parse import quote
 
 import msgspec
 
-from dkronpy.discovery.kubeconfig import read_kubeconfig
+from dkronpy.discovery.kubeconfig import find_access
 from dkronpy.discovery.providers import DiscoveryError, Endpoint, Lookup
-from dkronpy.executors.kubernetes.cluster import ApiAccess, ApiError, Cluster, tls_of
-from dkronpy.executors.kubernetes.options import Account
+from dkronpy.executors.kubernetes.cluster import ApiError, Cluster
 
 _PORT_ANNOTATIONS: Final = ("consul.hashicorp.com/auto-join-port", "dkron.hashicorp.com/auto-join-port")
 """Dkron reads the first, and its manual names the second."""
@@ -69,7 +65,7 @@ async def find(lookup: Lookup) -> list[Endpoint]:
     namespace = lookup["namespace"]
     selectors = {"labelSelector": lookup["label_selector"], "fieldSelector": lookup["field_selector"]}
     try:
-        async with Cluster(*_access(lookup)) as cluster:
+        async with Cluster(*find_access(lookup["kubeconfig"], "add kubeconfig=FILE")) as cluster:
             path = f"/api/v1/namespaces/{quote(namespace, safe='')}/pods"
             pods = msgspec.convert(await cluster.call("GET", path, None, patience=0, **selectors), _PodList).items
     except ApiError as error:
@@ -82,18 +78,6 @@ async def find(lookup: Lookup) -> list[Endpoint]:
     except msgspec.DecodeError as error:
         raise DiscoveryError(f"the answer is no list of pods ({error}): check the address of the API server") from error
     return _endpoints(pods, on_host=lookup.on("host_network"))
-
-
-def _access(lookup: Lookup) -> tuple[ApiAccess, ssl.SSLContext]:
-    """Use the kubeconfig if there is one, else the pod's service account. Raises DiscoveryError."""
-    path = Path(os.path.expanduser(lookup["kubeconfig"] or "~/.kube/config"))
-    if os.path.exists(path):  # Path.exists would raise without permission
-        return read_kubeconfig(path)
-    try:
-        account = Account(os.environ)
-        return account, tls_of(account)
-    except (OSError, ValueError) as error:
-        raise DiscoveryError(f"{path} doesn't exist, and {error}, or add kubeconfig=FILE") from error
 
 
 def _endpoints(pods: Sequence[_ListedPod], *, on_host: bool) -> list[Endpoint]:

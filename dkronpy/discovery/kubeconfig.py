@@ -1,4 +1,4 @@
-"""Reads how to reach the cluster of a kubeconfig's current context."""
+"""Reads how to reach the cluster of a kubeconfig's current context, or the one in which the agent runs."""
 
 from __future__ import annotations
 
@@ -14,6 +14,8 @@ from typing import Any, NamedTuple
 import msgspec
 
 from dkronpy.discovery.providers import DiscoveryError
+from dkronpy.executors.kubernetes.cluster import tls_of
+from dkronpy.executors.kubernetes.options import Account
 from dkronpy.files.documents import parse_one
 from dkronpy.files.text import read_text
 from dkronpy.tls.outgoing import TlsFiles, client_context
@@ -22,6 +24,7 @@ from dkronpy.tls.outgoing import TlsFiles, client_context
 class KubeAccess(NamedTuple):
     url: str
     token: str
+    namespace: str
 
 
 class _KubeCluster(msgspec.Struct, rename="kebab"):
@@ -63,6 +66,7 @@ class _KubeUser(msgspec.Struct, rename="kebab"):
 class _KubeContext(msgspec.Struct):
     cluster: str
     user: str = ""
+    namespace: str = ""
 
 
 class _Kubeconfig(msgspec.Struct, rename="kebab"):
@@ -72,7 +76,20 @@ class _Kubeconfig(msgspec.Struct, rename="kebab"):
     users: list[dict[str, Any]] | None = None
 
 
-def read_kubeconfig(path: Path) -> tuple[KubeAccess, ssl.SSLContext]:
+def find_access(kubeconfig: str, fix: str) -> tuple[KubeAccess | Account, ssl.SSLContext]:
+    """Use the kubeconfig if there is one, else the pod's service account. `fix` says how to name another file. Raises
+    DiscoveryError."""
+    path = Path(os.path.expanduser(kubeconfig or "~/.kube/config"))
+    if os.path.exists(path):  # Path.exists would raise without permission
+        return _read_kubeconfig(path)
+    try:
+        account = Account(os.environ)
+        return account, tls_of(account)
+    except (OSError, ValueError) as error:
+        raise DiscoveryError(f"{path} doesn't exist, and {error}, or {fix}") from error
+
+
+def _read_kubeconfig(path: Path) -> tuple[KubeAccess, ssl.SSLContext]:
     """Raises DiscoveryError."""
     folder = path.absolute().parent
     try:
@@ -83,7 +100,9 @@ def read_kubeconfig(path: Path) -> tuple[KubeAccess, ssl.SSLContext]:
         if user.exec is not None:
             user = _issued_by(user.exec, folder)
         token = read_text(folder / user.token_file).strip() if user.token_file else user.token
-        return KubeAccess(cluster.server.rstrip("/"), token), _tls(cluster, user, folder)
+        return KubeAccess(cluster.server.rstrip("/"), token, context.namespace or "default"), _tls(
+            cluster, user, folder
+        )
     except (OSError, ValueError, msgspec.DecodeError) as error:
         raise DiscoveryError(f"{path} can't be used: {error}: try it with kubectl get pods") from error
 

@@ -26,6 +26,7 @@ from dkronpy.importing.kubernetes_pods import (
     whole_at,
 )
 from dkronpy.importing.mapped import ANY_AGE, JobDraft, Mapped, SourceFires, renamed
+from dkronpy.model.moving import Counterpart, OldScheduler
 from dkronpy.model.names import Names, is_made_from, name_for
 from dkronpy.model.scalars import text_of
 from dkronpy.model.units import SECOND, parse_duration
@@ -64,7 +65,7 @@ def read_cron_jobs(
     names = Names(prefix)
     jobs: list[Mapped] = []
     others = Counter[str]()
-    for place, manifest in _manifests(documents):
+    for place, manifest in listed_objects(documents):
         if manifest.get("kind") != "CronJob":
             others[str(manifest.get("kind") or "without a kind")[:80]] += 1
             continue
@@ -107,7 +108,8 @@ def _full_name(job: Mapping[str, Any]) -> str:
     return (job.get("metadata") or {}).get("imported_name", "")
 
 
-def _manifests(documents: Iterable[tuple[str, object]]) -> Iterator[tuple[str, Object]]:
+def listed_objects(documents: Iterable[tuple[str, object]]) -> Iterator[tuple[str, Object]]:
+    """Yield the objects with their places, and for a list its items."""
     for place, document in documents:
         if not isinstance(document, dict):
             continue
@@ -115,7 +117,7 @@ def _manifests(documents: Iterable[tuple[str, object]]) -> Iterator[tuple[str, O
         items = manifest.get("items")
         if str(manifest.get("kind")).endswith("List") and isinstance(items, list):
             listed: list[object] = items
-            yield from _manifests((f"{place}, items[{index}]", item) for index, item in enumerate(listed))
+            yield from listed_objects((f"{place}, items[{index}]", item) for index, item in enumerate(listed))
         else:
             yield place, manifest
 
@@ -146,15 +148,15 @@ def _job(draft: JobDraft, manifest: Object, names: Names, runtime: str) -> None:
     draft.document["metadata"] = {**dict(list(fitting.items())[:90]), "imported_from": draft.place}
     if namespace := text_at(metadata, "namespace"):
         draft.document["metadata"]["imported_name"] = f"{namespace}/{name}"
+    if text_at(metadata, "name"):
+        draft.counterpart = Counterpart(OldScheduler.KUBERNETES, name, namespace, schedule=draft.schedule)
     note_left_out(draft, spec, _SPEC, "spec.")
     note_left_out(draft, job, _JOB, "jobTemplate.spec.")
 
 
 def _when(draft: JobDraft, spec: Object) -> None:
-    schedule, zone = text_at(spec, "schedule"), text_at(spec, "timeZone")
-    draft.schedule = schedule
-    if match := re.match(r"(?:CRON_)?TZ=(\S+)\s+(.*)", schedule, re.DOTALL):
-        zone, schedule = match[1], match[2]
+    draft.schedule = text_at(spec, "schedule")
+    schedule, zone = split_zone(draft.schedule, text_at(spec, "timeZone"))
     if not schedule:
         raise ValueError("spec.schedule: is missing")
     if not zone:
@@ -174,13 +176,21 @@ def _when(draft: JobDraft, spec: Object) -> None:
         raise ValueError(f"spec.schedule: {error}") from error
     draft.changes += [change for change in changes if change.kind is not ChangeKind.NAMED_ZONE]
     draft.document |= {"schedule": text.removeprefix("0 ") if not named else text, "timezone": zone}
-    if not schedule.startswith("@every"):
-        draft.source_fires = _source_fires(full, zone, draft.name)
+    draft.source_fires = controller_fires(schedule, zone)
 
 
-def _source_fires(schedule: str, zone: str, name: str) -> SourceFires:
-    fields = NAMED.get(schedule, schedule)  # the controller also uses the zone for names
-    return lambda after, count: fires(fields, zone, Dialect.V4, job=name, after=after, count=count)
+def split_zone(schedule: str, zone: str) -> tuple[str, str]:
+    """Return a CronJob's schedule and its time zone, which may be a part of the schedule."""
+    match = re.match(r"(?:CRON_)?TZ=(\S+)\s+(.*)", schedule, re.DOTALL)
+    return (match[2], match[1]) if match else (schedule, zone)
+
+
+def controller_fires(schedule: str, zone: str) -> SourceFires | None:
+    """Return the fires of a CronJob; None if they count from its last one."""
+    if schedule.startswith("@every"):
+        return None
+    fields = NAMED.get(schedule, f"0 {schedule}")  # the controller also uses the zone for names
+    return lambda after, count: fires(fields, zone, Dialect.V4, job="", after=after, count=count)
 
 
 def _policies(draft: JobDraft, spec: Object, job: Object) -> None:
