@@ -19,6 +19,7 @@ from dkronpy.importing.dump import Json
 from dkronpy.importing.mapped import Mapped
 from dkronpy.model.executors import EXTERNAL
 from dkronpy.model.job import Hash, parse_job
+from dkronpy.model.moving import Counterpart, OldScheduler
 from dkronpy.model.names import Names, is_made_from, name_for
 from dkronpy.model.retention import Kept
 from dkronpy.schedule.hashing import earlier_weekday
@@ -135,7 +136,10 @@ def read_dsari(directory: Path, tags: Mapping[str, str], stored: Iterable[Mappin
     config = parse(merged)
     converted = documents(config, [parse_job(job) for job in stored if job["hash"] == Hash.DSARI])
     names = {job.original: job.name for job in converted}
-    return Found(merged.values, [_mapped(job, tags) for job in converted], names, config.groups, config.warnings)
+    place = str(directory.absolute())
+    there = {job.name: Counterpart(OldScheduler.DSARI, job.name, place, schedule=job.schedule) for job in config.jobs}
+    jobs = [dataclasses.replace(_mapped(job, tags), counterpart=there[job.original]) for job in converted]
+    return Found(merged.values, jobs, names, config.groups, config.warnings)
 
 
 def names_of(ran: Iterable[str], configured: Mapping[str, str]) -> dict[str, str]:

@@ -6,7 +6,7 @@ import asyncio
 import json
 import sqlite3
 from collections.abc import AsyncGenerator, Generator, Iterable, Iterator, Sequence
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from itertools import product
 from pathlib import Path
 from types import TracebackType
@@ -29,9 +29,10 @@ _AT_ONCE: Final = 1000
 """Rows per answer of a database server."""
 
 
-def read_rows(dsn: str, table: str, columns: Sequence[str], timezone: str = "") -> Generator[Row]:
+def read_rows(dsn: str, table: str, columns: Sequence[str], timezone: str = "", ended_after: int = 0) -> Generator[Row]:
     """Yield the rows of a table in any order. `dsn` is the path of an SQLite file or the URL of a database. `timezone`
-    is the zone of times without one, if it is not the one that the module describes.
+    is the zone of times without one, if it is not the one that the module describes. Runs that have not
+    `ended_after` a time (ns) may be left out.
 
     Raises ValueError if the database can't be read or is not dsari's."""
     if timezone:
@@ -41,13 +42,13 @@ def read_rows(dsn: str, table: str, columns: Sequence[str], timezone: str = "") 
     try:
         match scheme:
             case "postgresql" | "postgres":
-                yield from _in_turn(_postgresql(dsn, query, timezone))
+                yield from _in_turn(_postgresql(dsn, query, timezone, ended_after))
             case "mysql" | "mariadb":
-                yield from _in_turn(_mysql(dsn, query, timezone or local_zone()))
+                yield from _in_turn(_mysql(dsn, query, timezone or local_zone(), ended_after))
             case "mongodb" | "mongodb+srv":
-                yield from _mongodb(dsn, table, columns)
+                yield from _mongodb(dsn, table, columns, ended_after)
             case _:
-                yield from _sqlite(Path(dsn.removeprefix("sqlite:")), query)
+                yield from _sqlite(Path(dsn.removeprefix("sqlite:")), query + _newest_rows(table, ended_after))
     except ImportError as error:
         raise ValueError(f"reading {scheme} needs a missing package: {error}") from error
 
@@ -74,6 +75,23 @@ def _zoned(row: Sequence[Any], where: ZoneInfo) -> Row:
     )
 
 
+def _newest_rows(table: str, ended_after: int) -> str:
+    """Return SQLite's condition for runs that have ended lately. dsari has no index, but adds each run when it ends, so
+    only the end of the table is read."""
+    if not ended_after:
+        return ""
+    older = f"SELECT rowid FROM {table} WHERE stop_time < {ended_after // SECOND} ORDER BY rowid DESC LIMIT 1"
+    return f" WHERE rowid > coalesce(({older}), 0)"
+
+
+def _newest_local(ended_after: int, where: ZoneInfo) -> str:
+    """Return the same for local times, which the clock may have set back since."""
+    if not ended_after:
+        return ""
+    earliest = datetime.fromtimestamp(ended_after // SECOND, where) - timedelta(hours=2)
+    return f" WHERE stop_time > '{earliest:%Y-%m-%d %H:%M:%S}'"
+
+
 def _sqlite(path: Path, query: str) -> Generator[Row]:
     if not path.is_file():
         raise ValueError(
@@ -90,7 +108,7 @@ def _sqlite(path: Path, query: str) -> Generator[Row]:
         connection.close()
 
 
-async def _postgresql(dsn: str, query: str, timezone: str) -> AsyncGenerator[Sequence[Row]]:
+async def _postgresql(dsn: str, query: str, timezone: str, ended_after: int) -> AsyncGenerator[Sequence[Row]]:
     import asyncpg
 
     try:
@@ -99,7 +117,7 @@ async def _postgresql(dsn: str, query: str, timezone: str) -> AsyncGenerator[Seq
             ((own,),) = await connection.fetch("SHOW TimeZone")
             where = zone_info(timezone or own)
             await connection.execute("BEGIN READ ONLY")
-            await connection.execute(f"DECLARE found CURSOR FOR {query}")
+            await connection.execute(f"DECLARE found CURSOR FOR {query}{_newest_local(ended_after, where)}")
             while rows := await connection.fetch(f"FETCH {_AT_ONCE} FROM found"):
                 yield [_zoned(tuple(row), where) for row in rows]
         finally:
@@ -108,7 +126,7 @@ async def _postgresql(dsn: str, query: str, timezone: str) -> AsyncGenerator[Seq
         raise ValueError(f"can't read dsari's database in PostgreSQL: {error}") from error
 
 
-async def _mysql(dsn: str, query: str, timezone: str) -> AsyncGenerator[Sequence[Row]]:
+async def _mysql(dsn: str, query: str, timezone: str, ended_after: int) -> AsyncGenerator[Sequence[Row]]:
     import asyncmy
     from asyncmy import errors
     from asyncmy.cursors import SSCursor
@@ -120,7 +138,7 @@ async def _mysql(dsn: str, query: str, timezone: str) -> AsyncGenerator[Sequence
         connection = await asyncmy.connect(**connect_options(dsn))
         try:
             async with connection.cursor(SSCursor) as cursor:
-                await cursor.execute(query)
+                await cursor.execute(query + _newest_local(ended_after, where))
                 while rows := await cursor.fetchmany(_AT_ONCE):
                     yield [_zoned(row, where) for row in rows]
         finally:
@@ -129,13 +147,14 @@ async def _mysql(dsn: str, query: str, timezone: str) -> AsyncGenerator[Sequence
         raise ValueError(f"can't read dsari's database in MySQL: {error}") from error
 
 
-def _mongodb(dsn: str, table: str, columns: Sequence[str]) -> Generator[Row]:
+def _mongodb(dsn: str, table: str, columns: Sequence[str], ended_after: int) -> Generator[Row]:
     from pymongo import MongoClient
     from pymongo.errors import PyMongoError
 
+    newest = {"stop_time": {"$gte": datetime.fromtimestamp(ended_after // SECOND, UTC)}} if ended_after else {}
     try:
         with MongoClient[dict[str, Any]](dsn, serverSelectionTimeoutMS=5000, tz_aware=True) as client:
-            for run in client.get_default_database("dsari")[table].find():
+            for run in client.get_default_database("dsari")[table].find(newest):
                 yield tuple(run[column] for column in columns)
     except (PyMongoError, KeyError) as error:
         raise ValueError(f"can't read dsari's database in MongoDB: {error}") from error
@@ -224,6 +243,11 @@ class Runs:
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: TracebackType | None) -> None:
         self._database.close()
+
+    @property
+    def newest(self) -> int:
+        """When (ns) the last run has ended; 0 if there is none."""
+        return self._database.execute("SELECT coalesce(max(finished), 0) FROM runs").fetchone()[0]
 
     def of(self, job: str) -> Iterator[DsariRun]:
         """Yield the runs of a job in the order in which they ended."""

@@ -10,7 +10,8 @@ import lzma
 import os
 import zlib
 from collections import deque
-from collections.abc import Container, Iterable, Iterator, Mapping
+from collections.abc import Container, Generator, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 from typing import IO, Any, Final, NamedTuple, cast
 
@@ -54,18 +55,35 @@ def output_pieces(data_dir: Path, run: DsariRun) -> Iterator[bytes]:
     path = _find(data_dir, run)
     if not path:
         return
-    try:
-        with _open(path) as file:
-            while piece := file.read(MAX_OUTPUT):
-                yield piece
-    except (OSError, EOFError, lzma.LZMAError, zlib.error) as error:
-        raise OutputError(f"{path} can't be read: {error}") from error
+    with _reading(path) as file:
+        while piece := file.read(MAX_OUTPUT):
+            yield piece
+
+
+def output_tail(data_dir: Path, run: DsariRun, size: int) -> bytes | None:
+    """Return the last `size` bytes of a run's output; None if there is none. Raises OutputError."""
+    path = _find(data_dir, run)
+    if not path:
+        return None
+    with _reading(path) as file:
+        file.seek(max(file.seek(0, os.SEEK_END) - size, 0))
+        return file.read(size)
 
 
 def _find(data_dir: Path, run: DsariRun) -> str:
     """Return the path of a run's output; "" if there is none."""
     plain = f"{data_dir}/runs/{run.job}/{run.id}/output.txt"
     return next((plain + suffix for suffix in _SUFFIXES if os.path.isfile(plain + suffix)), "")
+
+
+@contextmanager
+def _reading(path: str) -> Generator[IO[bytes]]:
+    """Raises OutputError."""
+    try:
+        with _open(path) as file:
+            yield file
+    except (OSError, EOFError, lzma.LZMAError, zlib.error) as error:
+        raise OutputError(f"{path} can't be read: {error}") from error
 
 
 def _open(path: str) -> IO[bytes]:

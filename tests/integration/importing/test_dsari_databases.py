@@ -18,6 +18,7 @@ from pymongo import MongoClient
 
 from dkronpy.history.mysql.history import connect_options
 from dkronpy.importing.dsari_runs import COLUMNS, DsariRun, Runs, read_rows
+from dkronpy.model.units import SECOND
 from tests.support.databases import MariaDb, MongoDb, Postgres, fresh
 from tests.support.dsari_data import ZONE, DsariHome
 from tests.support.servers import shared
@@ -97,7 +98,14 @@ def test_reads_the_same_runs(home: DsariHome, fill: Callable[[Rows], tuple[str, 
     database.close()
     expected = runs_in(home.database)
     assert sum(map(len, expected.values())) == len(home.finished())
-    assert runs_in(*fill(rows)) == expected
+    dsn, timezone = fill(rows)
+    assert runs_in(dsn, timezone) == expected
+
+    middle = rows[len(rows) // 2][4]
+    for place in (home.database, dsn):
+        newer = {str(run) for (run,) in read_rows(place, "runs", ["run_id"], timezone, round(middle * SECOND))}
+        assert newer >= {row[1] for row in rows if row[4] > middle}
+        assert not [*read_rows(place, "runs", ["run_id"], timezone, round(rows[-1][4] + 3 * 3600) * SECOND)]
 
 
 @pytest.mark.needs("mongodb-server")
@@ -110,6 +118,8 @@ def test_reads_mongodb(home: DsariHome) -> None:
         client.get_default_database()["runs"].insert_one({"run_id": run_id, **run, **times})
     (found,) = runs_in(dsn)[run["job_name"]]
     assert (found.id, found.exit_code, found.trigger_type) == (run_id, run["exit_code"], "file")
+    for seconds, count in ((-1, 1), (1, 0)):
+        assert len([*read_rows(dsn, "runs", COLUMNS, ended_after=found.finished + seconds * SECOND)]) == count
     assert json.loads(found.trigger_data) == run["trigger_data"]
     for ns, time in zip((found.fire, found.started, found.finished), times.values(), strict=True):
         assert datetime.fromtimestamp(ns // 10**6 / 1000, UTC) == time.replace(
