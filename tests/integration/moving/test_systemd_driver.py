@@ -28,14 +28,14 @@ INSTALL = "[Install]\nWantedBy=timers.target\n"
 
 
 class Timers:
-    """Each service notes in a ledger when its timer has triggered it."""
+    """Each service notes in a ledger when it has started."""
 
     def __init__(self, systemd: Systemd) -> None:
         self.systemd = systemd
 
     def add(self, name: str, timer: str = OFTEN, script: str = "", service: str = "Type=oneshot") -> Subject:
         """Start a timer, and return it as it is imported."""
-        self.systemd.write(f"var/{name}.sh", f"echo $TRIGGER_TIMER_REALTIME_USEC >>/var/{name}.ledger\n{script}")
+        self.systemd.write(f"var/{name}.sh", f"date +%s >>/var/{name}.ledger\n{script}")
         self.systemd.write(f"var/{name}.ledger", "")
         self.systemd.write(f"etc/systemd/system/{name}.service", f"[Service]\n{service}\nExecStart=sh /var/{name}.sh\n")
         path = self.systemd.write(f"etc/systemd/system/{name}.timer", f"[Timer]\n{timer}\n{INSTALL}")
@@ -46,8 +46,8 @@ class Timers:
         return subject
 
     def fires(self, name: str) -> list[int]:
-        triggers = (self.systemd.folder / f"var/{name}.ledger").read_text().split()
-        return [int(trigger) * 1000 // PERIOD * PERIOD for trigger in triggers]
+        starts = (self.systemd.folder / f"var/{name}.ledger").read_text().split()
+        return [int(start) * SECOND // PERIOD * PERIOD for start in starts]
 
     def state(self, name: str) -> tuple[str, ...]:
         return tuple(self.systemd.run("systemctl", verb, name, check=False) for verb in ("is-enabled", "is-active"))
@@ -121,9 +121,10 @@ def die_after(monkeypatch: pytest.MonkeyPatch, last: str, subject: Subject, *, a
         if verb == last:
             raise Death
 
-    with monkeypatch.context() as patch, pytest.raises(Death):
+    with monkeypatch.context() as patch:
         patch.setattr(ServiceManager, "tell", dying)
-        switched(subject, active=active)
+        with pytest.raises(Death):
+            switched(subject, active=active)
 
 
 @pytest.mark.parametrize(("stopping", "resuming"), [("disable", "enable"), ("stop", "start")])
