@@ -90,10 +90,10 @@ def compare_results(record: ComparisonRecord, node: str, runs: Sequence[OldRun],
 
 
 def _tail(output: str) -> str:
-    """Return the part of an output that is compared. Logs don't keep the space at the ends of lines, and the first line
-    of a long output is cut at another place if a time in it is longer."""
+    """Return the part of an output that is compared. Logs keep neither empty lines nor the space at the ends of lines,
+    and the first line of a long output is cut at another place if a time in it is longer."""
     tail = output[-OUTPUT_TAIL:]
-    lines = [line.rstrip() for line in tail.strip().splitlines()]
+    lines = [line.rstrip() for line in tail.strip().splitlines() if line.strip()]
     return "\n".join(lines[len(lines) // 2 :][-10:] if len(tail) > OUTPUT_TAIL * 3 // 4 else lines)
 
 
