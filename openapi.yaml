@@ -5786,13 +5786,14 @@ components:
     JobCounts:
       type: object
       description: The number of jobs. `in_outage` counts the jobs that have failed, or did not run, and have not worked since.
-      required: [total, disabled, failing, in_outage, shadow]
+      required: [total, disabled, failing, in_outage, shadow, moving]
       properties:
         total: {type: integer}
         disabled: {type: integer}
         failing: {type: integer}
         in_outage: {type: integer}
-        shadow: {type: integer, description: 'Shadows count in `total` and `disabled`, but in no other figure.'}
+        shadow: {type: integer, description: 'Shadows count in `total`, `disabled` and `moving`, but in no other figure.'}
+        moving: {type: integer, description: Those that have a counterpart at an old scheduler.}
     JobLoad:
       type: object
       description: A job's number of fires, and the time of the first.

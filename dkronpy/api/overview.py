@@ -30,6 +30,7 @@ from dkronpy.api.shapes import (
     time_or_null,
 )
 from dkronpy.catalog.job_names import state_of
+from dkronpy.catalog.moves import moving_jobs
 from dkronpy.model.access import Need
 from dkronpy.model.execution import Execution, State, execution_id
 from dkronpy.model.job import JobStatus
@@ -111,7 +112,9 @@ class JobCountsShape(msgspec.Struct, frozen=True):
     failing: int
     in_outage: int
     shadow: int
-    """Shadows count in `total` and `disabled`, but in no other figure."""
+    """Shadows count in `total`, `disabled` and `moving`, but in no other figure."""
+    moving: int
+    """Those that have a counterpart at an old scheduler."""
 
 
 class InFlightCountsShape(msgspec.Struct, frozen=True):
@@ -301,6 +304,7 @@ class OverviewRoutes:
             failing=sum(not jobs[name].value.shadow for name in failed if name in jobs),
             in_outage=len(visibility.outages),
             shadow=sum(entry.value.shadow for entry in jobs.values()),
+            moving=sum(job.name in jobs for job, _ in moving_jobs(self._mirror)),
         )
 
     def _outages(self, visibility: Visibility) -> list[OutageShape]:

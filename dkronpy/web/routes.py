@@ -42,6 +42,7 @@ _TYPES: Final = {
 """The media type of each suffix that is served. Other files, such as licences, are not."""
 _STYLES: Final = (
     *(f"css/{name}.css" for name in ("base", "shell", "parts", "overview", "runs", "jobs", "editor", "charts")),
+    "css/compare.css",
     "vendor/uplot.css",
 )
 """The style sheets, which are served as one, in this order."""

@@ -64,7 +64,7 @@ async def test_overview_counts_runs_of_the_past_day_and_current_ones(node: ApiNo
     first = await (await api.get("/v1/overview")).json()
     assert first["day"] == {"success": 0, "failed": 1, "killed": 0, "skipped": 0, "missed": 0}
     assert first["complete"]
-    assert first["jobs"] == {"total": 2, "disabled": 1, "failing": 0, "in_outage": 0, "shadow": 0}
+    assert first["jobs"] == {"total": 2, "disabled": 1, "failing": 0, "in_outage": 0, "shadow": 0, "moving": 0}
     assert first["members"] == {"alive": 2, "failed": 1, "left": 0, "servers": 1, "drained": 0}
     assert (first["leader"], first["store"], first["issues"], first["pause"]) == (NODE, "ok", [], {"paused": False})
     assert [fire["job"] for fire in first["upcoming"]] == ["job1"]

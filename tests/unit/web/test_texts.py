@@ -9,10 +9,13 @@ import pytest
 
 from dkronpy import web
 from dkronpy.api.explain_words import Verdict
+from dkronpy.api.moves import Side
+from dkronpy.comparing.assessing import ComparisonStatus
 from dkronpy.model.document import written_fields
 from dkronpy.model.execution import Reason, State, Trigger
 from dkronpy.model.executors import BUILT_IN, EXTERNAL
 from dkronpy.model.job import CatchupPolicy, Concurrency, Job, RetryTarget
+from dkronpy.model.moving import OldScheduler
 
 STATIC = Path(web.__file__).with_name("static")
 
@@ -39,6 +42,9 @@ def keys(file: str, name: str) -> set[str]:
         ("parts/state.js", "TRIGGERS", set(Trigger)),
         ("views/job/explain.js", "VERDICTS", set(Verdict)),
         ("views/job/summary.js", "OVERLAPS", set(Concurrency)),
+        ("views/later/compare-parts.js", "STANDINGS", set(ComparisonStatus)),
+        ("views/later/compare-parts.js", "SCHEDULERS", set(OldScheduler)),
+        ("views/later/compare-parts.js", "SIDES", set(Side)),
     ],
 )
 def test_every_value_has_a_text(file: str, name: str, values: set[str]) -> None:

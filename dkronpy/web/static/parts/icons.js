@@ -10,6 +10,7 @@ const PATHS = {
   groups: 'M2.5 2.5h4.5v4.5h-4.5zM9 2.5h4.5v4.5H9zM2.5 9h4.5v4.5h-4.5zM9 9h4.5v4.5H9z',
   calendar: 'M2.5 3.5h11v10h-11zM2.5 6.5h11M5.5 2v3M10.5 2v3',
   load: 'M2 13V9M6 13V4M10 13V7M14 13V2',
+  compare: 'M2.5 5h10M10 2.5L12.5 5 10 7.5M13.5 11h-10M6 8.5L3.5 11 6 13.5',
   check: 'M3 8.5l3.2 3.2L13 4.5',
   cross: 'M4 4l8 8M12 4l-8 8',
   clock: 'M8 2a6 6 0 100 12A6 6 0 008 2zM8 5v3l2 1.5',

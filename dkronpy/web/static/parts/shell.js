@@ -56,7 +56,7 @@ function Side() {
   return html`<header class="side">
     <a class="brand" href=${href([])}><${Icon} name="clock" /><span>dkronpy</span></a>
     <nav class="nav" aria-label="Views">
-      ${VIEWS.filter(({ name }) => usable(name)).map((view) => html`<a key=${view.name} href=${href(view.name === 'overview' ? [] : [view.name], { time: period() })}
+      ${VIEWS.filter(({ name, wanted }) => usable(name) && (!wanted || wanted(state) || current === name)).map((view) => html`<a key=${view.name} href=${href(view.name === 'overview' ? [] : [view.name], { time: period() })}
           aria-current=${current === view.name ? 'page' : undefined}>
         <${Icon} name=${view.icon} />${view.title}
         ${view.name === 'runs' && running ? html`<span class="count" aria-label="${running} running">${running}</span>` : null}

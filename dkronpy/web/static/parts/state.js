@@ -38,7 +38,7 @@ const CHECKS = {
   unknown: { word: 'Unknown', tone: 'quiet', icon: 'question' },
 };
 
-function Shown({ word, tone = 'quiet', icon = 'question', turning = false }) {
+export function Shown({ word, tone = 'quiet', icon = 'question', turning = false }) {
   return html`<span class="state tone-${tone}"><${Icon} name=${icon} className=${turning ? 'turning' : ''} />${word}</span>`;
 }
 

@@ -17,6 +17,8 @@ const Calendar = lazy(() => import('./later/calendar.js'), 'Calendar');
 const CalendarEditor = lazy(() => import('./editor/calendar.js'), 'CalendarEditor');
 const Calendars = lazy(() => import('./later/calendars.js'), 'Calendars');
 const Channel = lazy(() => import('./editor/channel.js'), 'ChannelEditor');
+const Compare = lazy(() => import('./later/compare.js'), 'Compare');
+const Comparison = lazy(() => import('./later/comparison.js'), 'Comparison');
 const Editor = lazy(() => import('./editor/editor.js'), 'Editor');
 const Execution = lazy(MOST_USED.run, 'Execution');
 const Groups = lazy(() => import('./later/groups.js'), 'Groups');
@@ -30,11 +32,12 @@ const Role = lazy(() => import('./editor/role.js'), 'RoleEditor');
 const Runs = lazy(() => import('./later/runs.js'), 'Runs');
 const Secrets = lazy(() => import('./later/secrets.js'), 'Secrets');
 
-/** The entries of the navigation. */
+/** The entries of the navigation. One with `wanted` only appears if that is true of the overview, or while it is open. */
 export const VIEWS = [
   { name: 'overview', title: 'Overview', icon: 'overview' },
   { name: 'jobs', title: 'Jobs', icon: 'jobs' },
   { name: 'runs', title: 'Runs', icon: 'runs' },
+  { name: 'compare', title: 'Compare', icon: 'compare', wanted: (state) => state?.jobs.shadow || state?.jobs.moving },
   { name: 'notifications', title: 'Notifications', icon: 'bell' },
   { name: 'activity', title: 'Activity', icon: 'person' },
   { name: 'nodes', title: 'Nodes', icon: 'nodes' },
@@ -63,6 +66,7 @@ function found({ path, query }) {
     case 'new': return { component: Editor, props: { from: query.from }, key: `new ${query.from ?? ''}`, need: 'edit' };
     case 'edit': return { component: second ? Editor : NotFound, props: { name: second }, key, need: 'edit' };
     case 'runs': return { component: Runs, props: {}, key };
+    case 'compare': return second ? { component: Comparison, props: { name: second }, key } : { component: Compare, props: {}, key };
     case 'notifications': return { component: Notifications, props: {}, key };
     case 'activity': return { component: Activity, props: {}, key };
     case 'channel': return { component: Channel, props: { name: second }, key, need: 'edit-all' };

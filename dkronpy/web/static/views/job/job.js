@@ -21,6 +21,7 @@ import { JobRuns } from './runs.js';
 import { JobDefinition } from './definition.js';
 import { JobExplain } from './explain.js';
 import { JobChanges } from './changes.js';
+import { Compared } from './compared.js';
 
 const TABS = [
   { name: '', title: 'Overview', view: JobSummary },
@@ -76,7 +77,8 @@ function Marks({ job }) {
     ${job.ephemeral && html`<span class="pill">ephemeral</span>`}
     ${job.source && html`<span class="pill" title="Edit this job in its directory">from ${job.source}</span>`}
     ${job.removed_from && html`<span class="path" title="The job resumes when it is back in the directory">removed from ${job.removed_from}, ${show(job.updated_at, 'full', job.timezone)}</span>`}
-    ${job.owner && html`<span class="muted">owned by ${job.owner}</span>`}`;
+    ${job.owner && html`<span class="muted">owned by ${job.owner}</span>`}
+    <${Compared} job=${job} />`;
 }
 
 /** `changed` is called after requests that cause no event. */

@@ -37,7 +37,7 @@ export function Bulk({ names, done }) {
 }
 
 /** Call `act` for each name, a few at a time, and return the errors. */
-async function each(names, act) {
+export async function each(names, act) {
   const left = [...names];
   const failures = [];
   const work = async () => {
