@@ -45,7 +45,7 @@ class Detective:
         """Explain a fire that the old scheduler did not run."""
         old, apart = self._old, self._apart(at)
         # If the old schedule has this fire in its own zone, the zones are not to blame.
-        due = old is not None and self._fires(old, at - self.terms.shift)
+        due = old is not None and old.next(at - self.terms.shift - 1) == at - self.terms.shift
         if apart and not due and not self._fires_here(at - apart):
             return self._zones(at, MismatchKind.ONLY_HERE, apart)
         if self.terms.interval:

@@ -228,6 +228,12 @@ def test_the_schedule_has_changed_there(old: str, kind: str) -> None:
     assert (mismatch.kind, mismatch.cause) == (kind, "schedule")
 
 
+def test_a_fire_shortly_after_one_of_the_old_schedule_is_not_due_there() -> None:
+    sides = two_sides("*/30 * * * * *", "0 * * * * *")
+    sides.see(sides.old_times("0 * * * * *", HOUR), HOUR, timezone="UTC")
+    assert sides.differences() == {("only_here", "schedule")}
+
+
 def test_a_run_by_hand_has_an_unknown_cause() -> None:
     sides = two_sides("0 3 * * *", scheduler="dkron")
     sides.see([*sides.fires(2 * DAY), START + DAY + 1234 * SECOND], 2 * DAY, timezone="UTC")
