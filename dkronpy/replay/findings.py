@@ -1,0 +1,104 @@
+"""What a replay finds: differences, and what it could not check."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Final, NamedTuple
+
+
+class Topic(StrEnum):
+    """What a decision is about."""
+
+    FIRE = "fire"
+    OUTCOME = "outcome"
+    QUEUE = "queue"
+    RETRY = "retry"
+    DEPENDENT = "dependent"
+
+
+class Deviation(NamedTuple):
+    """A decision that this release would make differently. `at` (ns) is the time of its fire or trigger."""
+
+    at: int
+    job: str
+    topic: Topic
+    recorded: str
+    replayed: str
+
+
+class Gap(StrEnum):
+    """Why something is taken from the record without a check."""
+
+    NODES = "nodes"
+    TIMING = "timing"
+    CALENDAR = "calendar"
+    GROUP = "group"
+    ZONE = "zone"
+    CLOCK = "clock"
+    MERGED = "merged"
+    WAIT = "wait"
+    PRUNED = "pruned"
+    FORGOTTEN = "forgotten"
+    UNDECIDED = "undecided"
+    REQUEST = "request"
+    ELSEWHERE = "elsewhere"
+    UNREADABLE = "unreadable"
+
+
+GAPS: Final = {
+    Gap.NODES: "the outcome depends on which nodes were up, or on what a node answered",
+    Gap.TIMING: "the outcome depends on when the leader learned of a result, an edit or a pause",
+    Gap.CALENDAR: "the outcome fits only if a calendar was different then; a backup has more of its revisions",
+    Gap.GROUP: "the outcome fits only if a concurrency group had more places then",
+    Gap.ZONE: "the outcome fits only if the servers have another time zone than this machine: name it with --timezone",
+    Gap.CLOCK: "a clock was set back at about that time",
+    Gap.MERGED: "fires share a record, so only the first of them and their number were checked",
+    Gap.WAIT: "runs started late, and the record doesn't say whether they were queued; 0.1.0 never does",
+    Gap.PRUNED: "the outcome depends on runs that the history may no longer have",
+    Gap.FORGOTTEN: "fires before the oldest record were not compared, because the history may have dropped them",
+    Gap.UNDECIDED: "the newest fires and results are not recorded yet",
+    Gap.REQUEST: "runs were cancelled, or belong to a backfill",
+    Gap.ELSEWHERE: "the job runs elsewhere",
+    Gap.UNREADABLE: "this release can't read a definition as the API shows it: replay a backup",
+}
+NEVER_CHECKED: Final = (
+    "the choice of nodes, when a server led, deleted jobs, what shadows would have done, how runs are ended, what "
+    "executors do, and notifications"
+)
+
+
+@dataclass
+class Findings:
+    """`checked` counts the decisions that were made again, `gaps` those that were taken as given, by job. A gap of
+    unknown size counts as none."""
+
+    deviations: list[Deviation] = field(default_factory=list[Deviation])
+    checked: Counter[Topic] = field(default_factory=Counter[Topic])
+    gaps: defaultdict[Gap, Counter[str]] = field(default_factory=lambda: defaultdict(Counter))
+
+    def agree(self, topic: Topic, job: str, gap: Gap | None = None) -> None:
+        """Note a decision that came out as recorded, perhaps only thanks to a gap in the record."""
+        if gap is None:
+            self.checked[topic] += 1
+        else:
+            self.skip(gap, job)
+
+    def differ(self, deviation: Deviation) -> None:
+        self.checked[deviation.topic] += 1
+        self.deviations.append(deviation)
+
+    def skip(self, gap: Gap, job: str, decisions: int = 1) -> None:
+        self.gaps[gap][job] += decisions
+
+    def excuse(self, gap: Gap, explains: Callable[[Deviation], bool]) -> None:
+        """Take back the differences that a gap in the record explains."""
+        deviations, self.deviations = self.deviations, list[Deviation]()
+        for deviation in deviations:
+            if explains(deviation):
+                self.checked[deviation.topic] -= 1
+                self.skip(gap, deviation.job)
+            else:
+                self.deviations.append(deviation)
