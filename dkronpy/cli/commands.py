@@ -64,6 +64,7 @@ SECTIONS: Final = {
         "give-back": "switches",
         "backup": "backup",
         "restore": "backup",
+        "replay": "replay",
         "report": "report",
         "exporter": "exporter",
     },

@@ -139,6 +139,10 @@ class AsyncClient:
     async def delete_job(self, name: str) -> Job:
         return await self._ask("DELETE", _job(name))
 
+    async def changes(self, name: str) -> list[dict[str, Any]]:
+        """Return the changes of a job's definition, newest first: `at`, `by`, `action`, `changes` and the `job`."""
+        return await self._ask("GET", f"{_job(name)}/changes")
+
     async def take_job(self, name: str) -> Job:
         """Take over a job that a directory on the servers defines, so that the API can change it."""
         return await self._ask("PATCH", _job(name), query={"take": "true"}, body={})

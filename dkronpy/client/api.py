@@ -141,6 +141,10 @@ class Client:
     def delete_job(self, name: str) -> Job:
         return self._ask("DELETE", _job(name))
 
+    def changes(self, name: str) -> list[dict[str, Any]]:
+        """Return the changes of a job's definition, newest first: `at`, `by`, `action`, `changes` and the `job`."""
+        return self._ask("GET", f"{_job(name)}/changes")
+
     def take_job(self, name: str) -> Job:
         """Take over a job that a directory on the servers defines, so that the API can change it."""
         return self._ask("PATCH", _job(name), query={"take": "true"}, body={})
