@@ -45,7 +45,7 @@ class Detective:
         """Explain a fire that the old scheduler did not run."""
         old, apart = self._old, self._apart(at)
         # If the old schedule has this fire in its own zone, the zones are not to blame.
-        due = old is not None and old.next(at - self.terms.shift - 1) == at - self.terms.shift
+        due = self._is_due(old, at)
         if apart and not due and not self._fires_here(at - apart):
             return self._zones(at, MismatchKind.ONLY_HERE, apart)
         if self.terms.interval:
@@ -176,6 +176,10 @@ class Detective:
         fire = schedule.next(at - self.terms.slack - 1)
         return fire is not None and fire <= at + SECOND
 
+    def _is_due(self, schedule: Schedule | None, fire: int) -> bool:
+        """Whether a schedule has this fire of the job, apart from the job's spread."""
+        return schedule is not None and schedule.next(fire - self.terms.shift - 1) == fire - self.terms.shift
+
     def _fires_here(self, at: int) -> bool:
         return any(self.terms.times(at - self.terms.slack - 1, at + SECOND))
 
@@ -205,8 +209,7 @@ class Detective:
         *time, day, month, weekday = fields
 
         def fires(day: str, weekday: str) -> bool:
-            schedule = self._parsed(" ".join([*time, day, month, weekday]))
-            return schedule is not None and self._fires(schedule, at - self.terms.shift)
+            return self._is_due(self._parsed(" ".join([*time, day, month, weekday])), at)
 
         return fires("*", "*") and not (due and fires(day, "*") and fires("*", weekday))
 
