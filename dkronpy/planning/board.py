@@ -434,8 +434,15 @@ class Board(Definitions):
         return self.pause is not None and self.pause.trial and fire <= self.pause.since
 
     def job_of(self, execution: Execution) -> Job | None:
-        """Return the job an execution belongs to; None if it was deleted, even if a new job has its name."""
-        return None if execution.group <= self.purging.get(execution.job, -1) else self.jobs.get(execution.job)
+        """Return the job an execution belongs to; None if it was deleted, even if a new job has its name. A new job
+        can have runs before it is adopted, because its past fires are decided first."""
+        if execution.group <= self.purging.get(execution.job, -1):
+            return None
+        job = self.jobs.get(execution.job)
+        if job is not None or (backlog := self.backlogs.get(execution.job)) is None or not backlog.edits:
+            return job
+        new = backlog.edits[-1].job
+        return new if new is not None and execution.group >= new.created else None
 
     def folded_of(self, name: str) -> Folded:
         return self.folded.get(name, (0, 0))

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from dkronpy.model.execution import State, Trigger
-from dkronpy.model.job import Catchup, CatchupPolicy, Job
+from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Job
 from dkronpy.model.units import SECOND
 from tests.simulation.world import World
 
@@ -47,3 +47,18 @@ def test_unwanted_fires_share_records(policy: CatchupPolicy) -> None:
     assert len(missed) < 1100
     assert sum(run.count for run in missed) > 2 * 86400 - 10
     assert sum(run.trigger is Trigger.SCHEDULE and run.state.ran for run in world.history.values()) < 10
+
+
+def test_a_job_that_is_created_while_nobody_leads_keeps_its_queued_runs() -> None:
+    world = World(1, faults=False)
+    world.duration = 0
+    world.take_lead()
+    world.crash()
+    world.put(every_second(concurrency=Concurrency.QUEUE))
+    world.now += 90 * SECOND
+    world.take_lead()
+    world.advance(60 * SECOND)
+    reasons = [execution.reason for execution in world.history.values() if not execution.state.ran]
+    assert reasons == ["outside_window"] * 30
+    state = world.store.states["often"]
+    assert (state.missed_count, state.success_count + state.error_count) == (30, len(world.history) - 30)
