@@ -17,7 +17,9 @@ from dkronpy.importing.crontab_times import REBOOT, cron_fires, read_times
 from dkronpy.importing.dump import Json
 from dkronpy.importing.mapped import JobDraft, Mapped, payload, program_name, shell_line
 from dkronpy.model.fields import MAX_TEXT
+from dkronpy.model.moving import Counterpart, OldScheduler
 from dkronpy.model.names import RECEIVERS, Names, spelled, told
+from dkronpy.model.times import rfc3339
 from dkronpy.schedule import ScheduleError, local_zone
 from dkronpy.schedule.cron import MONTH, WEEKDAY
 from dkronpy.schedule.zones import zone
@@ -41,6 +43,8 @@ _RECORDING: Final = re.compile(rf"(?:'[^']*|\S*(?:\s-m\s+)?){RECORDED.pattern}\s
 """What `dkron import crontab --record` has put before a command."""
 _COMMAND: Final = re.compile(r"(?:[^\\%]|\\.)*\\?", re.DOTALL)
 """A command up to its first `%` that has no backslash of its own before it."""
+TAKEN: Final = re.compile(r"[ \t]*# dkronpy took job (?P<job>\S+) at (?P<time>\d{4}-[\d-]+T[\d:.]+Z): ")
+"""What `dkron take` puts before a line."""
 _MAIL: Final = frozenset(
     {"MAILTO", "MAILFROM", "CONTENT_TYPE", "CONTENT_TRANSFER_ENCODING", "CRON_CORRECT_MAIL_HEADER"}
 )
@@ -50,12 +54,15 @@ _OWN: Final = frozenset({*_MAIL, "CRON_TZ", "RANDOM_DELAY", "SHELL", "LOGNAME", 
 
 class Crontab(NamedTuple):
     """A crontab, and what messages call it. If `system` is true, its lines have a column with users. Otherwise they run
-    as `user` ("" if unknown)."""
+    as `user` ("" if unknown). `path` is its absolute path, unless it is a user's crontab, which only `crontab` may
+    change; `owner` is that user if `user` is unknown."""
 
     name: str
     text: str
     system: bool = False
     user: str = ""
+    path: str = ""
+    owner: str = ""
 
 
 def read_crontabs(crontabs: Iterable[Crontab], prefix: str = "") -> list[Mapped]:
@@ -65,21 +72,30 @@ def read_crontabs(crontabs: Iterable[Crontab], prefix: str = "") -> list[Mapped]
 
 
 class Entry(NamedTuple):
-    """A line with a job. `env` are the variables above it."""
+    """A line with a job. `env` are the variables above it. If `dkron take` has commented it out, `taken` is its job."""
 
     number: int
     line: str
     env: dict[str, str]
+    taken: str = ""
+
+
+def taken_mark(job: str, time: int) -> str:
+    """Return what comments a line out for its job at `time` (ns)."""
+    return f"# dkronpy took job {job} at {rfc3339(time)}: "
 
 
 def entries(text: str) -> Iterator[Entry]:
-    """Yield the lines of a crontab that are neither comments nor variables."""
+    """Yield the lines of a crontab that are neither comments nor variables, and those that jobs have taken."""
     env: dict[str, str] = {}
     for number, line in enumerate(text.split("\n"), 1):
-        stripped = line.strip(" \t\r")
+        mark = TAKEN.match(line)
+        stripped = line[mark.end() if mark else 0 :].strip(" \t\r")
         if not stripped or stripped.startswith("#"):
             continue
-        if variable := _variable(stripped):
+        if mark:
+            yield Entry(number, stripped, env, mark["job"])
+        elif variable := _variable(stripped):
             env = {**env, variable[0]: variable[1]}
         else:
             yield Entry(number, stripped, env)
@@ -100,6 +116,17 @@ def command_of(text: str) -> tuple[str, str]:
     return text[:end], text[end:]
 
 
+def account_of(word: str) -> str:
+    """Return a user's name without the group or login class that follows it."""
+    return word.partition(":")[0].partition("/")[0]
+
+
+def unwrapped(command: str) -> str:
+    """Return a command without the `dkron record` before it."""
+    recorded = _RECORDING.match(command)
+    return command[recorded.end() :] if recorded else command
+
+
 def _jobs(crontab: Crontab, prefix: str, names: Names) -> Iterator[Mapped]:
     last = crontab.text.count("\n") + 1  # cron ignores a line that has no end
     for entry in entries(crontab.text):
@@ -110,6 +137,8 @@ def _jobs(crontab: Crontab, prefix: str, names: Names) -> Iterator[Mapped]:
             draft.problem = f"{draft.place}: {error}"
         if entry.number == last:
             draft.note(ChangeKind.MEANING, "cron ignored this line, because it has no line end; here it runs")
+        if entry.taken:
+            draft.wish = entry.taken.removeprefix(spelled(prefix))
         draft.name = names.new(draft.wish)
         yield draft.done()
 
@@ -132,13 +161,12 @@ def _job(entry: Entry, crontab: Crontab, prefix: str, draft: JobDraft) -> None:
     if len(words) <= crontab.system:
         fields = "a name" if draft.schedule.startswith("@") else "five fields"
         raise ValueError(f"the line needs {fields}{', a user' if crontab.system else ''} and a command")
-    user = (words[0] if crontab.system else crontab.user).partition(":")[0].partition("/")[0]
+    user = account_of(words[0] if crontab.system else crontab.user)
     text = _without_options(words[-1], draft)
     command, rest = command_of(text)
     stdin = re.sub(r"(\\?)%", lambda match: "%" if match[1] else "\n", rest[1:])
     command = re.sub(r"\\(.)", lambda match: "%" if match[1] == "%" else match[0], command, flags=re.DOTALL)
-    if recorded := _RECORDING.match(command):
-        command = command[recorded.end() :]
+    recorded, command = _RECORDING.match(command), unwrapped(command)
     draft.wish = recorded[1].removeprefix(spelled(prefix)) if recorded else program_name(command)
     if not draft.schedule.startswith("@"):
         _check_count(" ".join(words))
@@ -147,6 +175,10 @@ def _job(entry: Entry, crontab: Crontab, prefix: str, draft: JobDraft) -> None:
         draft.note(ChangeKind.MEANING, text)
     _schedule(draft, entry.env)
     _run(draft, command, stdin if stdin.endswith("\n") or not stdin else f"{stdin}\n", user, entry.env)
+    if draft.schedule != REBOOT:  # it has no fires to compare, so it stays with cron
+        draft.counterpart = Counterpart(
+            OldScheduler.CRON, words[-1], crontab.path, user or crontab.owner, draft.schedule
+        )
 
 
 def _without_options(text: str, draft: JobDraft) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import pwd
 import re
 import shutil
@@ -103,9 +104,9 @@ def _is_account(word: str) -> bool:
 
 # ---- Finds crontabs, and determines which users run their commands.
 
-_SYSTEM: Final = (Path("/etc/crontab"), Path("/etc/cron.d"))
+SYSTEM: Final = (Path("/etc/crontab"), Path("/etc/cron.d"))
 """The system's crontab, and the directory with more of them. Their lines name users."""
-_USERS: Final = tuple(
+SPOOLS: Final = tuple(
     map(Path, ("/var/spool/cron", "/var/spool/cron/crontabs", "/var/spool/cron/tabs", "/etc/crontabs"))
 )
 """Where cron keeps the crontabs of users, each under the user's name."""
@@ -142,13 +143,32 @@ def find_crontabs(names: Iterable[str], given: Given, read: Callable[[str], str]
 def crontab_of(file: str, text: str, given: Given, note: Note) -> Crontab:
     """Return a crontab with its owner. If no option says whether its lines name users, decide by its place or content.
     Raises ValueError if it is unclear."""
-    name = STANDARD_INPUT if file == "-" else file
-    path = Path(file).absolute()
+    path = Path(os.path.abspath(file))
+    crontab = _with_users(STANDARD_INPUT if file == "-" else file, path, text, given, note)
+    if path.parent in SPOOLS:
+        return crontab._replace(owner=path.name)
+    return crontab._replace(path="" if file == "-" else str(path), owner=own_name())
+
+
+def own_name() -> str:
+    """Return the name of this process's user; "" if it has none."""
+    try:
+        return pwd.getpwuid(os.geteuid()).pw_name
+    except KeyError:
+        return ""
+
+
+def is_dropped(name: str, *, debian: bool) -> bool:
+    """Whether cron passes over a file of this name in /etc/cron.d."""
+    return not _PLAIN.fullmatch(name) and (debian or name.startswith(".") or bool(_LEFT_OVER.fullmatch(name)))
+
+
+def _with_users(name: str, path: Path, text: str, given: Given, note: Note) -> Crontab:
     if given.system is not None:
         return Crontab(name, text, given.system, given.user)
-    if path in _SYSTEM or path.parent in _SYSTEM:
+    if path in SYSTEM or path.parent in SYSTEM:
         return Crontab(name, text, system=True)
-    if path.parent in _USERS:
+    if path.parent in SPOOLS:
         return Crontab(name, text, user=given.user or path.name)
     try:
         system = has_users(text)
@@ -174,7 +194,7 @@ def _files(name: str, note: Note) -> Iterator[str]:
         files = sorted(file for file in path.iterdir() if file.is_file() and not file.name.startswith("."))
     for file in files:
         dropped = file.absolute().parent.name == "cron.d" and not _PLAIN.fullmatch(file.name)
-        if dropped and (_LEFT_OVER.fullmatch(file.name) or _DEBIAN.exists()):
+        if dropped and is_dropped(file.name, debian=_DEBIAN.exists()):
             note(f"{file} is left out, because cron doesn't read files with such names: rename it to import it")
             continue
         if dropped:

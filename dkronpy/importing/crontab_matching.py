@@ -178,6 +178,8 @@ def recorded(crontab: Crontab, prefix: str, program: str) -> Recorded:
     lines = text.split("\n")
     notes: list[str] = []
     for entry, job in zip(entries(text), read_crontabs([crontab], prefix), strict=True):
+        if entry.taken:
+            continue
         place = entry.number - 1
         if match := RECORDED.search(lines[place]):
             lines[place] = _rescheduled(lines[place], match, job)

@@ -54,7 +54,7 @@ def _text(value: _Value) -> str:
     return bytes(byte for byte in value if isinstance(byte, int)).decode(errors="replace")
 
 
-def read_journal(arguments: Sequence[str], since: int) -> Iterator[JournalEntry]:
+def read_journal(arguments: Sequence[str], since: int) -> Generator[JournalEntry, None, None]:
     """Yield the entries that `journalctl` selects with these options and matches, from the second of `since` (ns) on.
     Raises JournalError. What this user may not see is left out silently: `journal_start` finds that out."""
     return _entries([f"--since=@{max(since // SECOND, 1)}", *arguments])

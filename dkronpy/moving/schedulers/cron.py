@@ -1,0 +1,185 @@
+"""The driver for cron: Debian's, cronie and BusyBox's crond."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from functools import cached_property
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from dkronpy.model.job import Concurrency
+from dkronpy.model.moving import Observation, OldRun, Subject, Switched
+from dkronpy.model.times import rfc3339
+from dkronpy.model.units import SECOND
+from dkronpy.moving.schedulers.contract import Driver
+from dkronpy.moving.schedulers.cron_logs import NOT_LOGGED, CronLog, CronLogError, copied_logs, machine_log, short_name
+from dkronpy.moving.schedulers.cron_runs import MINUTE, CronLine, LoggedRuns
+from dkronpy.moving.schedulers.cron_switch import CronSwitch
+from dkronpy.moving.schedulers.crontabs import CrontabError, MachineCrontabs, PlacedLine, line_of
+from dkronpy.runner.process import processes
+from dkronpy.schedule import local_zone
+from dkronpy.schedule.zones import zone
+
+_LAG: Final = 2 * SECOND
+"""How long a line may take to reach the log."""
+_SILENCE: Final = 2 * MINUTE
+"""How long after a fire a log may still have nothing new from cron."""
+
+
+class CronDriver(Driver):
+    """Reads cron's log, and comments lines out. The machine's files are under `root`."""
+
+    def __init__(self, root: Path = Path("/"), clock: Callable[[], int] = time.time_ns) -> None:
+        self._root = root
+        self._clock = clock
+
+    def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
+        return _Machine(self._root, self._clock()).observe(subjects)
+
+    def read(self, data: bytes, subjects: Sequence[Subject], timezone: str) -> list[Observation]:
+        timezone = timezone or local_zone()
+        lines = [_as_imported(subject, subject.job.timezone or timezone) for subject in subjects]
+        observations: list[Observation] = []
+        for host, log in copied_logs(data, zone(timezone), self._clock()).items():
+            runs = LoggedRuns(log.events, lines)
+            for subject, line in zip(subjects, lines, strict=True):
+                named = (node for node in subject.counterpart.nodes if short_name(node) == short_name(host))
+                node = next(named, host)
+                own = [replace(logged.run, node=node) for logged in runs.of(line)]
+                observations.append(replace(_observation(subject, log, own), node=node))
+        return observations
+
+    def check(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
+        return self._switch(active=active).check(subjects)
+
+    def switch(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
+        return self._switch(active=active).switch(subjects)
+
+    def _switch(self, *, active: bool) -> CronSwitch:
+        machine = _Machine(self._root, self._clock())
+        return CronSwitch(machine.crontabs, self._clock, machine.in_flight, active=active)
+
+
+def _as_imported(subject: Subject, timezone: str) -> CronLine:
+    counterpart = subject.counterpart
+    return CronLine(counterpart.user, counterpart.name, counterpart.schedule, timezone)
+
+
+def _observation(subject: Subject, log: CronLog, runs: Sequence[OldRun]) -> Observation:
+    since = max(subject.since, log.since)
+    until = max(since, log.until)
+    return Observation(subject.job.name, since, until, tuple(run for run in runs if since < run.started <= until))
+
+
+class _Machine:
+    """This machine's cron at the time `now` (ns)."""
+
+    def __init__(self, root: Path, now: int) -> None:
+        self._root = root
+        self._now = now
+        self.crontabs = MachineCrontabs(root)
+
+    # ---- What it has run.
+
+    def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
+        results = [self._line(subject, subjects) for subject in subjects]
+        wanted = [subject for subject, line in zip(subjects, results, strict=True) if isinstance(line, CronLine)]
+        try:
+            log = self._log(min(subject.since for subject in wanted)) if wanted else CronLog("", 0, 0, ())
+        except CronLogError as error:
+            return [
+                Observation(subject.job.name, problem=str(error)) if isinstance(line, CronLine) else line
+                for subject, line in zip(subjects, results, strict=True)
+            ]
+        lines = [placed.line for placed in self.crontabs.known()]
+        lines += {line for line in results if isinstance(line, CronLine)} - {*lines}
+        runs = LoggedRuns(log.events, lines)
+        return [
+            self._observed(subject, line, log, runs) if isinstance(line, CronLine) else line
+            for subject, line in zip(subjects, results, strict=True)
+        ]
+
+    def _log(self, since: int) -> CronLog:
+        log = machine_log(self._root, zone(self.crontabs.timezone), since, self._now)
+        return log._replace(until=self._now - _LAG)
+
+    def _line(self, subject: Subject, everyone: Sequence[Subject]) -> CronLine | Observation:
+        """Return the job's line, or why it has no runs to observe."""
+        self.crontabs.around(subject.counterpart)  # other lines may have the same command
+        try:
+            lines = self.crontabs.home(subject)
+        except CrontabError:  # the log is enough
+            return _as_imported(subject, self.crontabs.timezone)
+        rescheduled = (
+            line
+            for line in lines
+            if line.runs(subject.counterpart)
+            and not line.entry.taken
+            and not any(line.is_(other.counterpart) for other in everyone)
+        )
+        placed = line_of(subject, lines) or next(rescheduled, None)
+        if placed is None:
+            return Observation(subject.job.name, subject.since, max(subject.since, self._now), absent=True)
+        if placed.entry.line.startswith("-") and not placed.entry.taken:
+            place = f"{placed.crontab}, line {placed.entry.number}"
+            return Observation(subject.job.name, problem=f"cron doesn't log the runs of {place}: remove its first -")
+        return placed.line
+
+    def _observed(self, subject: Subject, line: CronLine, log: CronLog, runs: LoggedRuns) -> Observation:
+        # After cron's newest line, only the next one shows that the log still works.
+        unlogged = line.next_fire(max(log.newest, log.since, subject.since))
+        if unlogged is not None and unlogged <= self._now - _SILENCE:
+            silence = f"{log.name} has no run of cron after {rfc3339(log.newest // SECOND * SECOND)}"
+            return Observation(subject.job.name, problem=f"{silence}: {NOT_LOGGED}")
+        if unlogged is not None:
+            log = log._replace(until=min(log.until, unlogged - 1))
+        own = [replace(run, running=self._is_running(run, pid)) for run, pid in runs.of(line)]
+        return replace(_observation(subject, log, own), timezone=line.timezone)
+
+    # ---- What it is running.
+
+    def in_flight(self, subject: Subject, placed: PlacedLine) -> str:
+        """Say why a job whose runs must not overlap may have one in flight."""
+        if subject.job.concurrency is Concurrency.ALLOW or not self._commands:
+            return ""
+        if isinstance(self._recent, CronLogError) or placed.entry.line.startswith("-"):
+            return f"cron is running process {min(self._commands)}, and no log says whether it is this job's"
+        runs = LoggedRuns(self._recent.events, [line.line for line in self.crontabs.known()])
+        running = [pid for run, pid in runs.of(placed.line) if self._is_running(run, pid)]
+        return f"cron is still running it as process {running[0]}, and its runs must not overlap" if running else ""
+
+    def _is_running(self, run: OldRun, pid: int) -> bool:
+        return run.finished is None and run.started >= self._commands.get(pid, self._now + MINUTE) - MINUTE
+
+    @cached_property
+    def _recent(self) -> CronLog | CronLogError:
+        try:
+            return self._log(min(self._commands.values()) - MINUTE)
+        except CronLogError as error:
+            return error
+
+    @cached_property
+    def _commands(self) -> dict[int, int]:
+        """When (ns) each command that cron is running has started, by its pid."""
+        alive = [process for process in processes() if process.alive]
+        crons = {process.pid for process in alive if _name(process.pid).lower() in ("cron", "crond")}
+        boot = self._now - time.clock_gettime_ns(time.CLOCK_BOOTTIME)
+        return {
+            process.pid: boot + process.ticks * SECOND // os.sysconf("SC_CLK_TCK")
+            for process in alive
+            if process.parent in crons and process.pid not in crons
+        }
+
+
+def _name(pid: int) -> str:
+    with suppress(OSError):  # it has ended
+        return Path(f"/proc/{pid}/comm").read_text(errors="replace").strip()
+    return ""
+
+
+DRIVER: Final = CronDriver()
