@@ -20,7 +20,8 @@ from dkronpy.moving.schedulers.contract import Driver
 from dkronpy.moving.schedulers.cron_logs import NOT_LOGGED, CronLog, CronLogError, copied_logs, machine_log, short_name
 from dkronpy.moving.schedulers.cron_runs import MINUTE, CronLine, LoggedRuns
 from dkronpy.moving.schedulers.cron_switch import CronSwitch
-from dkronpy.moving.schedulers.crontabs import CrontabError, MachineCrontabs, PlacedLine, line_of
+from dkronpy.moving.schedulers.crontab_writing import CrontabUnreadable
+from dkronpy.moving.schedulers.crontabs import MachineCrontabs, PlacedLine, line_of
 from dkronpy.runner.process import processes
 from dkronpy.schedule import local_zone
 from dkronpy.schedule.zones import zone
@@ -87,48 +88,47 @@ class _Machine:
     # ---- What it has run.
 
     def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
-        results = [self._line(subject, subjects) for subject in subjects]
-        wanted = [subject for subject, line in zip(subjects, results, strict=True) if isinstance(line, CronLine)]
-        try:
-            log = self._log(min(subject.since for subject in wanted)) if wanted else CronLog("", 0, 0, ())
-        except CronLogError as error:
-            return [
-                Observation(subject.job.name, problem=str(error)) if isinstance(line, CronLine) else line
-                for subject, line in zip(subjects, results, strict=True)
-            ]
-        lines = [placed.line for placed in self.crontabs.known()]
-        lines += {line for line in results if isinstance(line, CronLine)} - {*lines}
-        runs = LoggedRuns(log.events, lines)
-        return [
-            self._observed(subject, line, log, runs) if isinstance(line, CronLine) else line
-            for subject, line in zip(subjects, results, strict=True)
-        ]
+        for counterpart in {subject.counterpart.user: subject.counterpart for subject in subjects}.values():
+            self.crontabs.around(counterpart)  # other lines may have the same command
+        results: dict[str, Observation] = {}
+        own: dict[str, CronLine] = {}
+        lines: dict[str, CronLine] = {}
+        for subject in subjects:
+            name = subject.job.name
+            try:
+                placed = self._line(subject, subjects)
+            except CrontabUnreadable:  # the log is enough
+                own[name] = lines[name] = _as_imported(subject, self.crontabs.timezone)
+                continue
+            if placed is None:
+                results[name] = Observation(name, subject.since, max(subject.since, self._now), absent=True)
+            elif placed.entry.line.startswith("-") and not placed.entry.taken:
+                results[name] = Observation(name, problem=f"cron doesn't log {placed.place}: remove its first -")
+            else:
+                own[name] = self.crontabs.given_back(name, placed)
+                shared = lines.get(placed.place, own[name]) != own[name]  # equal lines that have moved
+                lines[name if shared else placed.place] = own[name]
+        lines = {placed.place: placed.line for placed in self.crontabs.known()} | lines
+        if wanted := [subject for subject in subjects if subject.job.name in own]:
+            try:
+                log = self._log(min(subject.since for subject in wanted))
+            except CronLogError as error:
+                results |= {name: Observation(name, problem=str(error)) for name in own}
+            else:
+                runs = LoggedRuns(log.events, [*lines.values()])
+                results |= {each.job.name: self._observed(each, own[each.job.name], log, runs) for each in wanted}
+        return [results[subject.job.name] for subject in subjects]
 
     def _log(self, since: int) -> CronLog:
         log = machine_log(self._root, zone(self.crontabs.timezone), since, self._now)
         return log._replace(until=self._now - _LAG)
 
-    def _line(self, subject: Subject, everyone: Sequence[Subject]) -> CronLine | Observation:
-        """Return the job's line, or why it has no runs to observe."""
-        self.crontabs.around(subject.counterpart)  # other lines may have the same command
-        try:
-            lines = self.crontabs.home(subject)
-        except CrontabError:  # the log is enough
-            return _as_imported(subject, self.crontabs.timezone)
-        rescheduled = (
-            line
-            for line in lines
-            if line.runs(subject.counterpart)
-            and not line.entry.taken
-            and not any(line.is_(other.counterpart) for other in everyone)
-        )
-        placed = line_of(subject, lines) or next(rescheduled, None)
-        if placed is None:
-            return Observation(subject.job.name, subject.since, max(subject.since, self._now), absent=True)
-        if placed.entry.line.startswith("-") and not placed.entry.taken:
-            place = f"{placed.crontab}, line {placed.entry.number}"
-            return Observation(subject.job.name, problem=f"cron doesn't log the runs of {place}: remove its first -")
-        return placed.line
+    def _line(self, subject: Subject, everyone: Sequence[Subject]) -> PlacedLine | None:
+        """Return the job's line, also if its time has changed. Raises CrontabUnreadable."""
+        lines = self.crontabs.home(subject)
+        same = (line for line in lines if line.runs(subject.counterpart) and not line.entry.taken)
+        rescheduled = (line for line in same if not any(line.is_(other.counterpart) for other in everyone))
+        return line_of(subject, lines) or next(rescheduled, None)
 
     def _observed(self, subject: Subject, line: CronLine, log: CronLog, runs: LoggedRuns) -> Observation:
         # After cron's newest line, only the next one shows that the log still works.
@@ -154,7 +154,7 @@ class _Machine:
         return f"cron is still running it as process {running[0]}, and its runs must not overlap" if running else ""
 
     def _is_running(self, run: OldRun, pid: int) -> bool:
-        return run.finished is None and run.started >= self._commands.get(pid, self._now + MINUTE) - MINUTE
+        return run.finished is None and pid in self._commands
 
     @cached_property
     def _recent(self) -> CronLog | CronLogError:

@@ -88,7 +88,7 @@ _DISORDER: Final = 90 * SECOND
 
 
 class Stamp(NamedTuple):
-    """The time (ns) of a line. It has two readings if the clock showed that time twice. `end` is its end in the line."""
+    """The time (ns) of a line, with two readings if the clock showed it twice. Its text goes up to `end`."""
 
     early: int
     late: int

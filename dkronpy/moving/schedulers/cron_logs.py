@@ -11,11 +11,9 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import closing
 from functools import partial
-from io import BytesIO
 from pathlib import Path
-from typing import BinaryIO, Final, NamedTuple, cast
+from typing import Final, NamedTuple
 
-from dkronpy.files.text import FormatError, read_bytes
 from dkronpy.model.units import SECOND
 from dkronpy.moving.schedulers.cron_lines import (
     TELLING,
@@ -35,8 +33,6 @@ _SENDERS: Final = ("CRON", "CROND", "cron", "crond", "/USR/SBIN/CRON", "/usr/sbi
 _BLOCK: Final = 1 << 18
 _SEARCH: Final = 64 << 20
 """How many bytes to search for a sign that a log records cron."""
-_LARGEST: Final = 1 << 30
-"""The most bytes to unpack."""
 _TIME_LIMIT: Final = 5
 """For how many seconds to read a log. What is older stays unknown."""
 _LIVELY: Final = 3700 * SECOND
@@ -106,7 +102,7 @@ def _journal_log(since: int, now: int) -> CronLog:
                     started |= event.told is Told.START
     except JournalError as error:
         raise CronLogError(str(error)) from error
-    return CronLog("the journal", begin, now, sorted(reversed(events), key=lambda event: event.time))
+    return CronLog("the journal", begin, now, sorted(events, key=lambda event: event.time))
 
 
 def _file_log(path: Path, zone: Zone, since: int, now: int) -> CronLog | None:
@@ -121,7 +117,7 @@ def _file_log(path: Path, zone: Zone, since: int, now: int) -> CronLog | None:
     except PermissionError as error:
         fix = "add the agent's user to the file's group (adm on Debian), and restart the agent"
         raise CronLogError(f"the agent may not read {error.filename}: {fix}") from error
-    except (OSError, EOFError, zlib.error, FormatError) as error:
+    except (OSError, EOFError, zlib.error) as error:
         raise CronLogError(f"cannot read {path} or its rotated files: {error}") from error
     return log._replace(name=str(path), events=_own(log.events))
 
@@ -221,12 +217,6 @@ def short_name(host: str) -> str:
 
 def copied_logs(data: bytes, zone: Zone, now: int) -> dict[str, CronLog]:
     """Return the log of each machine in a file. Raises ValueError if it has no run of cron."""
-    if data.startswith(b"\x1f\x8b"):
-        try:
-            with gzip.GzipFile(fileobj=BytesIO(data)) as file:
-                data = read_bytes(cast("BinaryIO", file), _LARGEST)
-        except (OSError, EOFError, zlib.error) as error:
-            raise ValueError(f"it is compressed, but damaged: {error}") from error
     if re.match(rb"\s*(?:-- .*\n)?\x1e?\{", data):
         entries = [*parse_journal(data.split(b"\n"))]
         events = sorted(journal_events(entries), key=lambda event: event.time)

@@ -26,14 +26,16 @@ _UNPRINTABLE: Final = re.compile(rb"[^ -~]|#011")
 
 
 class CronLine(NamedTuple):
-    """A line of a crontab. cron reads `schedule` in `timezone`."""
+    """A line of a crontab. cron reads `schedule` in `timezone`. `user` is empty if that is unknown."""
 
     user: str
     command: str
     schedule: str
     timezone: str
     stopped: int | None = None
-    """Since when (ns) it is commented out."""
+    """When (ns) it was commented out."""
+    resumed: int | None = None
+    """When it was restored after that."""
 
     def next_fire(self, after: int) -> int | None:
         """Return when (ns) cron starts it next, if ever."""
@@ -41,7 +43,9 @@ class CronLine(NamedTuple):
             fires = cron_fires(self.schedule, self.timezone, after, 1)
         except ValueError:  # @reboot, or something that cron refuses
             return None
-        return fires[0] if fires and (self.stopped is None or fires[0] <= self.stopped) else None
+        if not fires or self.stopped is None or fires[0] <= self.stopped:
+            return fires[0] if fires else None
+        return None if self.resumed is None else self._replace(stopped=None).next_fire(max(after, self.resumed))
 
 
 class LoggedRun(NamedTuple):
@@ -70,7 +74,7 @@ class LoggedRuns:
                 forms[line.user, form].append(line)
         shares: defaultdict[CronLine, list[LoggedRun]] = defaultdict(list)
         for (user, text), runs in _runs(self._events).items():
-            lines = forms.get((user, text), [])
+            lines = forms.get((user, text)) or forms.get(("", text), [])
             if not lines and len(text) >= _CUT_OFF:
                 lines = [line for line in self._lines if line.user == user and _begins(line.command, text)]
             for line, share in _shared(runs, lines).items():
@@ -97,7 +101,7 @@ def _plain(text: str) -> str:
         return b"^%c" % (code ^ 64) if code < 128 else b"%03o" % code
 
     plain = _UNPRINTABLE.sub(escaped, text.encode(errors="surrogateescape")).decode().replace("\\", "")
-    return re.sub(r"(?: |\^[IM])+$", "", plain)
+    return re.sub(r"^(?: |\^I)+|(?: |\^[IM])+$", "", plain)
 
 
 def _runs(events: Iterable[CronEvent]) -> dict[tuple[str, str], list[LoggedRun]]:
@@ -141,11 +145,13 @@ def _shared(runs: Sequence[LoggedRun], lines: Sequence[CronLine]) -> dict[CronLi
 
 
 def _overdue(shares: dict[CronLine, list[LoggedRun]], minute: int) -> CronLine:
-    """Return the line of a run in a minute in which none is due: one that has a fire without a run, if any."""
+    """Return the line of a run in a minute in which none is due: that with the newest fire without a run, if any."""
 
-    def rank(line: CronLine) -> tuple[bool, bool, bool]:
-        last = shares[line][-1].run.started if shares[line] else 0
-        fire = line.next_fire(max(last, minute - _LATEST))
-        return fire is None or fire > minute, line.stopped is not None, fire is not None
+    def rank(line: CronLine) -> tuple[int, bool]:
+        after = max(shares[line][-1].run.started if shares[line] else 0, minute - _LATEST)
+        owed = 0
+        while (fire := line.next_fire(owed or after)) is not None and fire <= minute:
+            owed = fire
+        return owed, line.stopped is None
 
-    return min(shares, key=rank)
+    return max(shares, key=rank)

@@ -2,11 +2,10 @@
 
 Every cron rereads its crontabs at the start of a minute, just before it starts that minute's jobs. So a change in the
 middle of a minute applies from the next one on, and its time is the cut. The same write puts that time into the
-crontab, where a later question finds it."""
+crontab, where a later question finds it. A line that is given back needs no such note unless a fire has waited."""
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Sequence
 from typing import Final
 
@@ -15,31 +14,30 @@ from msgspec.structs import replace
 from dkronpy.importing.crontab import TAKEN, taken_mark
 from dkronpy.importing.crontab_times import REBOOT
 from dkronpy.model.moving import Subject, Switched
-from dkronpy.model.times import parse_rfc3339, rfc3339
+from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND
 from dkronpy.moving.schedulers.cron_runs import MINUTE
-from dkronpy.moving.schedulers.crontabs import (
-    WRITE_LIMIT,
+from dkronpy.moving.schedulers.crontab_writing import (
     AnyCrontab,
     CrontabBusy,
     CrontabError,
-    MachineCrontabs,
-    PlacedLine,
-    line_of,
+    CrontabUnreadable,
     locked,
     replace_crontab,
 )
+from dkronpy.moving.schedulers.crontabs import GIVEN_BACK, MachineCrontabs, PlacedLine, line_of
 from dkronpy.schedule.zones import zone
 
 _FIRST: Final = 10
 """The second of a minute by which cron has read its crontabs, also on a busy machine."""
-_LAST: Final = 48
-"""The last second in which to begin a change. It is in place twice WRITE_LIMIT later, or never."""
+_DEADLINE: Final = 57
+"""The second by which a change is in place, or is given up."""
+_LAST: Final = 50
+"""The last second in which to begin one."""
 _LAST_CHECKED: Final = 40
 """The last second in which a check passes: the switch follows it."""
 _CATCHING_UP: Final = 15 * 60
 """For how many seconds cron may be starting the jobs of an hour that the clock has skipped."""
-_GIVEN_BACK: Final = re.compile(r"^# dkronpy gave job (\S+) back at (\d{4}-[\d-]+T[\d:.]+Z)\n", re.MULTILINE)
 
 
 class CronSwitch:
@@ -62,52 +60,49 @@ class CronSwitch:
         """The lines to change, by their numbers."""
 
     def check(self, subjects: Sequence[Subject]) -> list[Switched]:
-        results = {subject.job.name: self._planned(subject, _LAST_CHECKED) for subject in subjects}
+        """Return what keeps each line from being changed now."""
+        results = {subject.job.name: self._planned(subject, begun=False) for subject in subjects}
         for crontab, changes in self._changes.items():
             try:
                 with locked(crontab):
                     pass
             except (CrontabError, CrontabBusy) as error:
-                results |= {subject.job.name: _failed(subject, error) for subject, _ in changes.values()}
+                results |= {subject.job.name: _failed(subject, error, begun=False) for subject, _ in changes.values()}
         return [replace(results[subject.job.name], cut=0) for subject in subjects]
 
     def switch(self, subjects: Sequence[Subject]) -> list[Switched]:
-        results = {subject.job.name: self._planned(subject, _LAST) for subject in subjects}
+        """Change the lines that are not changed yet, with one write for each crontab."""
+        results = {subject.job.name: self._planned(subject, begun=True) for subject in subjects}
+        deadline = self._now // MINUTE * MINUTE + _DEADLINE * SECOND
         for crontab, changes in self._changes.items():
             old = self._crontabs.text(crontab)
-            due = [(subject, line) for subject, line in changes.values() if results[subject.job.name].cut]
+            ready = [(subject, line) for subject, line in changes.values() if results[subject.job.name].cut]
             try:
-                if due:
-                    replace_crontab(crontab, old, self._changed(old, due), self._in_time)
+                if ready:
+                    replace_crontab(crontab, old, self._changed(old, ready), self._clock, deadline)
             except (CrontabError, CrontabBusy) as error:
-                results |= {subject.job.name: _failed(subject, error) for subject, _ in due}
+                results |= {subject.job.name: _failed(subject, error, begun=True) for subject, _ in ready}
         return [results[subject.job.name] for subject in subjects]
 
-    def _in_time(self) -> bool:
-        return 0 <= self._clock() - self._now <= (WRITE_LIMIT + 1) * SECOND
-
-    def _planned(self, subject: Subject, last: int) -> Switched:
+    def _planned(self, subject: Subject, *, begun: bool) -> Switched:
         """Return the result if the change of its line succeeds, and note that change."""
         name = subject.job.name
         try:
             line = self._line(subject)
         except CrontabError as error:
-            return _failed(subject, error)
+            return _failed(subject, error, begun=begun)
         if line is None:
             return Switched(name, absent=True)
         if self._active == bool(line.entry.taken):
             self._changes.setdefault(line.crontab, {})[line.entry.number] = subject, line
-            if waiting := self._unsafe(subject, line, last):
+            if waiting := self._unsafe(subject, line, _LAST if begun else _LAST_CHECKED):
                 return Switched(name, waiting=waiting)
-            cut = self._now if not self._active or self._has_fired(subject, line) else subject.since
-        elif self._active:
-            notes = _GIVEN_BACK.findall(self._crontabs.text(line.crontab))
-            cut = max((parse_rfc3339(time) for job, time in notes if job == name), default=0)
+            cut = self._now if not self._active or self._has_fired(subject, line) else None
         else:
-            cut = line.line.stopped or 0
+            cut = self._crontabs.given_back(name, line).resumed if self._active else line.line.stopped
         if not self._active and (waiting := self._in_flight(subject, line)):
             return Switched(name, waiting=waiting)
-        return Switched(name, cut=max(cut, subject.since, 1))
+        return Switched(name, cut=max(cut or 1, subject.since))
 
     def _line(self, subject: Subject) -> PlacedLine | None:
         """Return the job's line. Raises CrontabError if it is unclear what has become of it."""
@@ -119,13 +114,12 @@ class CronSwitch:
         if line := line_of(subject, free):
             return line
         for line in (*lines, *self._crontabs.around(counterpart)):
-            place = f"{line.crontab}, line {line.entry.number}"
             if line.is_(counterpart) and line in lines:
-                raise CrontabError(f"{place} belongs to another job{line.entry.taken and f', {line.entry.taken}'}")
+                raise CrontabError(f"{line.place} belongs to another job{line.entry.taken and f', {line.entry.taken}'}")
             if line.is_(counterpart) and not line.entry.taken:
-                raise CrontabError(f"its line has moved to {place}: import that crontab again")
+                raise CrontabError(f"its line has moved to {line.place}: import that crontab again")
             if line.resembles(counterpart) and line in lines and not line.entry.taken:
-                raise CrontabError(f"its line is gone, or has become {place}: import the crontab again")
+                raise CrontabError(f"its line is gone, or has become {line.place}: import the crontab again")
         return None
 
     def _unsafe(self, subject: Subject, line: PlacedLine, last: int) -> str:
@@ -158,12 +152,14 @@ class CronSwitch:
             lines[at] = lines[at][mark.end() :] if mark else taken_mark(subject.job.name, self._now) + lines[at]
         for subject, line in changes:
             if self._active and self._has_fired(subject, line):
-                lines.insert(-1, f"# dkronpy gave job {subject.job.name} back at {rfc3339(self._now)}")
+                span = f"from {rfc3339(line.line.stopped or 0)} to {rfc3339(self._now)}"
+                lines.insert(-1, f"# dkronpy had job {subject.job.name} {span}")
         names = set() if self._active else {subject.job.name for subject, _ in changes}
-        return _GIVEN_BACK.sub(lambda note: "" if note[1] in names else note[0], "\n".join(lines))
+        return GIVEN_BACK.sub(lambda note: "" if note["job"] in names else note[0], "\n".join(lines))
 
 
-def _failed(subject: Subject, error: Exception) -> Switched:
-    if isinstance(error, CrontabBusy):
+def _failed(subject: Subject, error: Exception, *, begun: bool) -> Switched:
+    """Once a switch has `begun`, a crontab that can't be read may have been changed already."""
+    if isinstance(error, CrontabBusy) or (begun and isinstance(error, CrontabUnreadable)):
         return Switched(subject.job.name, waiting=str(error))
     return Switched(subject.job.name, refused=str(error))

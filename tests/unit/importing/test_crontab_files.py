@@ -8,8 +8,10 @@ import pytest
 
 from dkronpy.files.text import read_text
 from dkronpy.importing import crontab_files
-from dkronpy.importing.crontab import Crontab
-from dkronpy.importing.crontab_files import Given, crontab_of, find_crontabs, has_users
+from dkronpy.importing.crontab import Crontab, read_crontabs, taken_mark
+from dkronpy.importing.crontab_files import Given, crontab_of, find_crontabs, has_users, own_name
+from dkronpy.importing.crontab_matching import Origin, match_jobs, recorded
+from dkronpy.model.moving import Counterpart, OldScheduler
 
 
 @pytest.mark.parametrize(
@@ -95,3 +97,30 @@ def test_scripts_are_no_crontabs(tmp_path: Path) -> None:
     for name in (folder, folder / "a"):
         with pytest.raises(ValueError, match="script"):
             found(name)
+
+
+@pytest.mark.parametrize(
+    ("file", "given", "line", "place", "user"),
+    [
+        ("-", Given(user="anna"), "0 1 * * *  a %b", "", "anna"),
+        ("-", Given(), "0 1 * * * a %b", "", own_name()),
+        ("/var/spool/cron/crontabs/anna", Given(), "0 1 * * * a %b", "", "anna"),
+        ("/etc/x/../cron.d/app", Given(), "0  1 * * * anna:staff a %b", "/etc/cron.d/app", "anna"),
+    ],
+)
+def test_a_job_knows_where_cron_has_it(file: str, given: Given, line: str, place: str, user: str) -> None:
+    job, reboot = read_crontabs([crontab_of(file, f"{line}\n@reboot anna a\n", given, pytest.fail)])
+    assert job.counterpart == Counterpart(OldScheduler.CRON, "a %b", place, user, "0 1 * * *")
+    assert reboot.counterpart is None
+
+
+def test_a_line_that_was_taken_stays_its_job() -> None:
+    text = "0 1 * * * a 1\n0 2 * * * a 2\n"
+    taken = Crontab("tab", text.replace("0 2", f"{taken_mark('a-2', 10**18)}0 2"))
+    before, after = read_crontabs([Crontab("tab", text)]), read_crontabs([taken])
+    named, gone = match_jobs(after, [job.document for job in before], Origin(["tab"], {}))
+    assert ([(job.document, job.counterpart) for job in named], gone) == (
+        [(job.document, job.counterpart) for job in before],
+        [],
+    )
+    assert recorded(taken, "", "dkron record").text.split("\n")[1] == taken.text.split("\n")[1]
