@@ -88,8 +88,6 @@ class _Machine:
     # ---- What it has run.
 
     def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
-        for counterpart in {subject.counterpart.user: subject.counterpart for subject in subjects}.values():
-            self.crontabs.around(counterpart)  # other lines may have the same command
         results: dict[str, Observation] = {}
         own: dict[str, CronLine] = {}
         lines: dict[str, CronLine] = {}

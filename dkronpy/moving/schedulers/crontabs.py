@@ -97,16 +97,17 @@ class MachineCrontabs:
         counterpart = subject.counterpart
         own = UserCrontab(self._root, counterpart.user or own_name())
         path = under(self._root, counterpart.place)
+        around = self.around(counterpart)
+        if taken := [line for line in around if line.entry.taken == subject.job.name]:
+            return self._content(taken[0].crontab)[1]
         if not counterpart.place or Path(counterpart.place).parent in SPOOLS:
             return self._content(own)[1]
         for crontab in self._system:
             if os.path.realpath(crontab.path) == os.path.realpath(path):
                 return self._content(crontab)[1]
-        around = self.around(counterpart)
-        for line in sorted(around, key=lambda line: (line.entry.taken != subject.job.name, not line.is_(counterpart))):
-            if line.entry.taken == subject.job.name or line.resembles(counterpart):
-                return self._content(line.crontab)[1]
-        self._content(own)
+        if similar := [line for line in around if line.resembles(counterpart)]:
+            return self._content(min(similar, key=lambda line: not line.is_(counterpart)).crontab)[1]
+        self._content(own)  # if it can't be read, cron may run the line from there
         lines = self._content(CrontabFile(path))[1]
         return lines if any(line.runs(counterpart) for line in lines) else self._content(CrontabFile(path, own.user))[1]
 
@@ -141,6 +142,6 @@ def line_of(subject: Subject, lines: Sequence[PlacedLine]) -> PlacedLine | None:
     """Return the line that a job has taken, or else its active line: of equal ones, that at its old place."""
     if taken := [line for line in lines if line.entry.taken == subject.job.name]:
         return taken[0]
-    place = str(subject.job.metadata.get("imported_from", ""))
+    place = subject.job.metadata.get("imported_from", "")
     equal = (line for line in lines if line.is_(subject.counterpart) and not line.entry.taken)
     return min(equal, key=lambda line: not place.endswith(f", line {line.entry.number}"), default=None)

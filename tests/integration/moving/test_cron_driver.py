@@ -78,6 +78,13 @@ def test_the_line_that_cron_reads_is_switched_and_not_the_imported_copy(machine:
     assert (machine.app.read_text(), copy.read_text()) == (MARK + EACH, EACH)
 
 
+def test_a_taken_line_is_found_in_another_crontab(machine: CronMachine) -> None:
+    subjects = machine.imported(EACH)
+    stop(machine, subjects)
+    moved = machine.app.rename(machine.app.with_name("renamed"))
+    assert (resume(machine, subjects, "12:00:10").cut, moved.read_text()) == (at("12:00:10"), EACH)
+
+
 def test_each_of_equal_lines_belongs_to_one_job(machine: CronMachine) -> None:
     first, second = machine.imported(EACH * 2)
     machine.app.write_text("# moved\n" + EACH * 2)
@@ -153,6 +160,20 @@ def test_a_users_crontab_goes_through_crontab(machine: CronMachine) -> None:
     assert stop(machine, subjects).refused == f"cannot change the crontab of {user}: You are not allowed"
     program(machine, "crontab", f"cat >{file}; exit 1")
     assert "interrupted" in stop(machine, subjects).waiting
+    assert (stop(machine, subjects).cut, file.read_text()) == (machine.now, MARK + line)
+
+
+def test_a_closed_spool_is_read_with_crontab(machine: CronMachine, monkeypatch: pytest.MonkeyPatch) -> None:
+    def denied(path: Path) -> str:
+        raise PermissionError(13, "Permission denied", str(path))
+
+    line, user = "* * * * * backup\n", own_name()
+    file, subjects = machine.write(f"/var/spool/cron/{user}", line), subjects_of(line, 0, "", user)
+    monkeypatch.setattr(crontab_writing, "_text", denied)
+    program(machine, "crontab", "echo 'You are not allowed' >&2; exit 1")
+    assert "You are not allowed" in machine.driver.check(subjects, active=False)[0].refused
+    assert "You are not allowed" in stop(machine, subjects).waiting, "an earlier attempt may have changed it"
+    program(machine, "crontab", f'if [ "$1" = -l ]; then cat {file}; else cat >{file}; fi')
     assert (stop(machine, subjects).cut, file.read_text()) == (machine.now, MARK + line)
 
 
