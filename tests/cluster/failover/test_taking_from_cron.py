@@ -91,11 +91,10 @@ def test_each_fire_runs_once(make_cluster: Callable[..., Cluster], tmp_path: Pat
 
         scene.next_minute()
         until(lambda: sum(counts["both"] for counts in compared().values()) >= 20, PATIENCE, "the sides agree")
-        follower = cluster.follower()
-        scene.switch("take", lambda: fires_wait(follower))
+        scene.switch("take", scene.taken)  # the leader dies once cron is changed
         assert scene.taken() == len(NAMES)
         scene.next_minute()
-        scene.switch("give-back", lambda: scene.taken() < len(NAMES))
+        scene.switch("give-back", lambda: fires_wait(cluster.any()))  # and here before that
         assert [GIVEN_BACK.sub("", text) for text in (scene.file.read_text(), cron.listed())] == [system, own]
         scene.next_minute()
         end = cron.now() - 5 * SECOND
