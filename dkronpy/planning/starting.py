@@ -108,6 +108,8 @@ def _in_shadow(board: Board, job: Job, decided: Execution, reason: Reason | None
     if job.external:
         return Blocker(Reason.SHADOW)
     nodes, missing = find_nodes(board, job, decided)
+    if missing is not None and missing.away and (fit := board.candidates.of(job)).alive:
+        nodes, missing = fit.alive[: fit.limit], None  # a run would wait for their sessions with a new leader
     return Blocker(
         Reason.SHADOW, Obstacle(nodes=tuple(nodes)) if missing is None else Obstacle(otherwise=missing.reason)
     )

@@ -152,3 +152,14 @@ def test_a_backfill_ends_when_its_job_becomes_a_shadow() -> None:
     switch(world, "sync", shadow=False)
     world.run(10 * SECOND)
     assert [record.state.ran for record in done(world, "sync")] == [True]
+
+
+def test_a_node_that_a_new_leader_has_not_reached_yet_is_not_missing() -> None:
+    world = Watched()
+    world.take_lead()
+    world.put(Job("a", schedule="@every 1m", shadow=True))
+    assert world.board is not None
+    world.settle()
+    world.board.spools.clear()
+    world.run(MINUTE + SECOND)
+    assert [record.obstacle for record in records(world, "a")] == [Obstacle(nodes=("n1",))]
