@@ -105,7 +105,7 @@ def _observe(cluster: OldCluster, subjects: Sequence[Subject]) -> list[Observati
     for subject in subjects:
         name, there = subject.job.name, jobs.get(subject.counterpart.name)
         if there is None:
-            observations.append(Observation(name, absent=True))
+            observations.append(Observation(name, subject.since, max(subject.since, until), absent=True))
             continue
         since, end, runs = max(subject.since, time_in(there, "created_at")), until, ()
         ended = max(time_in(there, "last_success"), time_in(there, "last_error"))
