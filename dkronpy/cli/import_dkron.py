@@ -17,15 +17,17 @@ if TYPE_CHECKING:
     from dkronpy.cli.context import Context, Exit
     from dkronpy.cli.parser import Subcommands
     from dkronpy.importing.dump import Dump
+    from dkronpy.importing.mapped import Mapped
 
 _MORE: Final = f"""{MORE}
 
-The other Dkron is only read and keeps running its jobs: stop it, or run
-`dkron pause` here first."""
+The other Dkron is only read and keeps running its jobs: use --shadow, stop it,
+or run `dkron pause` here first."""
 _SOURCES: Final = """\
 URL is the API of a Dkron of any version. DIR is the data directory of a stopped
 server of Dkron 2 to 4, or the folder raft in it. FILE is a backup: the JSON
-response of GET /v1/jobs."""
+response of GET /v1/jobs. If the URL requires a token, set DKRON_SOURCE_TOKENS
+to URL=TOKEN."""
 _STORES: Final = {
     "etcd": "etcd 3",
     "etcd2": "etcd 2, or etcd 3 with --enable-v2",
@@ -125,6 +127,13 @@ def import_dkron(context: Context, arguments: Namespace) -> Exit:
 
 
 def _import(context: Context, arguments: Namespace, read: Callable[[], Dump]) -> Exit:
+    from dkronpy.importing.dkron_sources import WITHOUT_URL
     from dkronpy.importing.mapping import mapped
 
-    return import_jobs(context, arguments, lambda now: mapped(read(), now=now))
+    def jobs(now: int) -> list[Mapped]:
+        dump = read()
+        if arguments.shadow and not dump.url:
+            context.note(f"dkron: the source is not a running Dkron, {WITHOUT_URL}")
+        return mapped(dump, now=now)
+
+    return import_jobs(context, arguments, jobs)

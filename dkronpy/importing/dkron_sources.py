@@ -118,7 +118,7 @@ TIMEOUT = 60.0
 TOKENS: Final = "DKRON_SOURCE_TOKENS"
 """The environment variable with the tokens of other clusters: URL=TOKEN, separated by blanks."""
 WITHOUT_URL: Final = (
-    "so nobody can ask that Dkron: import from its URL, or use dkron compare --log and dkron take --by-hand"
+    "so the cluster can't ask it: import from its URL, or use dkron compare --log and dkron take --by-hand"
 )
 
 

@@ -26,6 +26,8 @@ class OldDkron:
         self.duration = SECOND // 100
         self.lag = 0
         """How long it takes to store an execution."""
+        self.writing = 0
+        """How long it takes to store a job."""
         self.succeeds = True
         self.after_write: Callable[[], Answer | None] = lambda: None
         """Called when a job has been written. May return another answer."""
@@ -83,6 +85,7 @@ class OldDkron:
         return {**self.jobs[name], "last_success": ends[-1] if ends else None}
 
     def _write(self, request: Request) -> Any:
+        self.sleep(self.writing / SECOND)
         self.jobs[request.body["name"]] = request.body
         self._schedule(request.body["name"])
         return self.after_write() or request.body

@@ -32,7 +32,7 @@ class OldCluster:
     def __init__(self, url: str, own: Sequence[Job]) -> None:
         """`own` are jobs of this cluster, by which it is recognised."""
         if not url:
-            raise DumpError(f"the job was imported from Dkron's files, {WITHOUT_URL}")
+            raise DumpError(f"the job was not imported from a running Dkron, {WITHOUT_URL}")
         self._transport = connect(url, certificates(), _TIMEOUT)
         self._own = own
         self._headers: Mapping[str, str] = {}
@@ -61,8 +61,10 @@ class OldCluster:
             case _:
                 return ""
 
-    def read_clock(self) -> None:
+    def read_clock(self) -> int:
+        """Return the `second` that it is there now."""
         self._get("/v1/")
+        return self.second
 
     def job(self, name: str) -> Json:
         return from_documents([self._get(job_path(name))]).jobs[0]

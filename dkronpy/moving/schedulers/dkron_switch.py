@@ -99,7 +99,7 @@ class DkronSwitch:
         if unset:
             self._await_second(max(subject.since for subject in unset))
         obstacles = {subject.job.name: self._change(subject) for subject in unset}
-        changed = self._cluster.second
+        changed = self._cluster.read_clock()
         sleep(_RELOAD if any(dialect_of(job) is Dialect.V1 for job in self._jobs.values()) else _SETTLE)
         self._jobs = self._cluster.jobs()
         return [obstacles.get(subject.job.name) or self._cut(subject, changed) for subject in self._subjects]
@@ -144,10 +144,9 @@ class DkronSwitch:
     def _await_second(self, since: int) -> None:
         """Wait until the cluster has started the fires up to `since`, by its own clock, and is between two seconds."""
         for _ in range(_TICKS):
-            if self._cluster.second > since:
+            if self._cluster.read_clock() > since:
                 break
             sleep(0.1)
-            self._cluster.read_clock()
         sleep(_SETTLE / 2)
 
     def _change(self, subject: Subject) -> Switched | None:
@@ -270,7 +269,8 @@ def _before_first_run(job: Job, past: PastRuns, switched: int, changed: int) -> 
         return earliest
     first = next((each.group for each in past.runs if each.group > switched), None)
     if first is None:
-        return earliest if isinstance(schedule, Every) else max(earliest, changed)
+        step = schedule.interval if isinstance(schedule, Every) else SECOND
+        return max(earliest, _stands_for(schedule, changed + SECOND) - step)
     scheduled = msgspec.structs.replace(job, handover=None, disabled=False)
     fire = last_fire(scheduled, schedule, earliest, _stands_for(schedule, first) + 1)
     return earliest if fire is None else fire - 1

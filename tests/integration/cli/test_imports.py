@@ -161,6 +161,14 @@ def test_a_source_that_requires_a_token(dkron: Dkron) -> None:
         assert f"set DKRON_SOURCE_TOKENS={old.url}=TOKEN" in dkron("import", "dkron", old.url, code=2)
 
 
+def test_shadows_from_a_file_can_only_be_compared_with_files(agent: Agent, dkron: Dkron, tmp_path: Path) -> None:
+    file = tmp_path / "jobs.json"
+    file.write_text(json.dumps([V1["jobs"][1] | {"name": "filed", "parent_job": "", "schedule": "@daily"}]))
+    dkron("import", "dkron", str(file), "--shadow")
+    until(lambda: agent.get("/v1/jobs/filed/comparison")["status"] == "unwatched", 120, "the leader has looked")
+    assert "use dkron compare --log" in agent.get("/v1/jobs/filed/comparison")["summary"]
+
+
 def test_imports_the_redis_keys_of_dkron_1(agent: Agent, dkron: Dkron, tmp_path: Path) -> None:
     folder = tmp_path / "redis"
     folder.mkdir()

@@ -89,13 +89,14 @@ def test_the_cut_is_the_same_whenever_it_is_asked_for(old: OldDkron, active: boo
 
 
 @BOTH_WAYS
-@pytest.mark.parametrize(("trouble", "amount"), [("lag", 3 * SECOND), ("behind", 3 * SECOND), ("behind", -3 * SECOND)])
+@pytest.mark.parametrize("every", [False, True])
+@pytest.mark.parametrize(("trouble", "seconds"), [("lag", 3), ("writing", 2), ("behind", 3), ("behind", -3)])
 def test_the_cut_is_exact_with_a_slow_store_or_a_wrong_clock(
-    old: OldDkron, active: bool, trouble: str, amount: int
+    old: OldDkron, active: bool, every: bool, trouble: str, seconds: int
 ) -> None:
-    old.add("a", disabled=active)
+    old.add("a", every=every, disabled=active)
     old.sleep(1)
-    setattr(old, trouble, amount)
+    setattr(old, trouble, seconds * SECOND)
     old.sleep(7)
     waiting = subject(old)
     assert gaps(runs_of_both(old, waiting, cut_of(old, waiting, active=active), active=active)) == {1}
