@@ -13,7 +13,7 @@ import msgspec
 
 from dkronpy.client.values import Refused
 from dkronpy.importing.dkron_schedules import translated
-from dkronpy.importing.dump import Dialect, Json, dialect_of
+from dkronpy.importing.dump import SWITCHED, Dialect, Json, dialect_of
 from dkronpy.importing.mapping import is_ours
 from dkronpy.model.job import Concurrency, Job
 from dkronpy.model.moving import Subject, Switched
@@ -49,12 +49,15 @@ def _stands_for(schedule: Schedule | None, time: int) -> int:
 def _in_step(job: Job, there: Json, *, active: bool, decided: int, now: int) -> int:
     """Return from when on a change leaves a gap of about one interval; 0 if it always does. Before a stop, Dkron must
     have run what stands for the fires up to `decided`. Once resumed, it runs the job one interval later."""
-    schedule, due = readable_schedule(job), time_in(there, "next")
+    schedule = readable_schedule(job)
     if is_ours(there) or not isinstance(schedule, Every):
         return 0
     if active:
         return _stands_for(schedule, now)
-    return max(due, now) + 1 if due > now - SECOND and _stands_for(schedule, due) <= decided else 0
+    due = time_in(there, "next")
+    if resumed := time_in(there.get("metadata") or {}, SWITCHED):  # `next` only moves with its first run
+        due = max(due, resumed + schedule.interval)
+    return max(due, now) + 1 if due > now - 2 * SECOND and _stands_for(schedule, due) <= decided else 0
 
 
 def _schedule_of(there: Json, now: int) -> Schedule | None:

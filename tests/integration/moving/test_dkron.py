@@ -149,6 +149,15 @@ def test_a_switch_waits_for_the_right_half_of_a_long_interval(old: OldDkron, act
     assert DRIVER.check([subject(old)], active=active) == [Switched("a")]
 
 
+def test_every_is_taken_again_only_after_the_run_that_dkron_owes(old: OldDkron) -> None:
+    old.add("a", 40, every=True, disabled=True)
+    old.sleep(51)
+    cut_of(old, subject(old), active=True)
+    old.sleep(29)  # the fire here has passed, and Dkron's `next` is still the old one
+    cut_of(old, subject(old), active=False)
+    assert old.started["a"] == [START + 92 * SECOND]
+
+
 def test_a_stop_waits_for_a_run_that_must_not_overlap(old: OldDkron) -> None:
     old.duration = 30 * SECOND
     old.add("a", 10, concurrency="forbid")
