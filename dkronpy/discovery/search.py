@@ -15,7 +15,7 @@ import msgspec
 
 from dkronpy.discovery.providers import PROVIDERS, DiscoveryError, Endpoint, Lookup
 from dkronpy.logs import FirstFailure
-from dkronpy.runner.child import child
+from dkronpy.runner.child import run_child
 
 log = logging.getLogger(__name__)
 
@@ -56,16 +56,15 @@ class ProviderSearch:
 async def _ask(lookup: Lookup) -> list[Endpoint]:
     """Raises DiscoveryError and OSError."""
     inquiry = msgspec.msgpack.encode(Inquiry(lookup, os.getcwd()))
-    async with child("dkronpy.discovery", stderr=asyncio.subprocess.PIPE) as process:
-        try:
-            async with asyncio.timeout(lookup.time_limit):
-                answer, complaint = await process.communicate(inquiry)
-        except TimeoutError:
-            raise DiscoveryError(f"no answer within {lookup.time_limit:g} s: check the network and any proxy") from None
+    try:
+        async with asyncio.timeout(lookup.time_limit):
+            process = await run_child("dkronpy.discovery", given=inquiry, stderr=asyncio.subprocess.PIPE)
+    except TimeoutError:
+        raise DiscoveryError(f"no answer within {lookup.time_limit:g} s: check the network and any proxy") from None
     if process.returncode:
-        last = complaint.decode(errors="replace").strip().rpartition("\n")[2]
+        last = process.stderr.decode(errors="replace").strip().rpartition("\n")[2]
         raise DiscoveryError(last or f"its process ended with exit code {process.returncode}")
-    return msgspec.json.decode(answer, type=list[Endpoint])
+    return msgspec.json.decode(process.stdout, type=list[Endpoint])
 
 
 def provider_module(lookup: Lookup) -> Any:

@@ -13,7 +13,7 @@ from typing import Final
 
 from dkronpy.model.order import ANSWERING, AnswerPart, NoAnswer, QuestionPart, pieces
 from dkronpy.node.limits import Limits, refused_questions
-from dkronpy.runner.child import child
+from dkronpy.runner.child import run_child
 
 log = logging.getLogger(__name__)
 
@@ -77,12 +77,11 @@ class Answering:
 
     async def _work(self, question: bytes) -> bytes:
         """Return what the process answers, and log its complaints. Raises OSError."""
-        async with child(MODULE, stderr=asyncio.subprocess.PIPE) as process:
-            answer, errors = await process.communicate(question)
-        if complaint := errors.decode(errors="replace").strip():
+        process = await run_child(MODULE, given=question, stderr=asyncio.subprocess.PIPE)
+        if complaint := process.stderr.decode(errors="replace").strip():
             level = logging.DEBUG if complaint == self._complaint else logging.ERROR
             log.log(level, "while asking an old scheduler: %s", complaint)
             self._complaint = complaint
         if process.returncode:
             raise ChildProcessError(f"its process ended with exit code {process.returncode}: see the node's log")
-        return answer
+        return process.stdout
