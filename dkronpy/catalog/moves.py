@@ -50,7 +50,7 @@ def check_edit(mirror: Mirror, old: Job, new: Job | None) -> None:
         raise _being_switched(old)
     if new is not None and new.shadow != old.shadow:
         if old.shadow:
-            text = f"{move.counterpart.scheduler} still runs job {old.name!r}: dkron take {old.name} stops it there"
+            text = f"the old scheduler still runs job {old.name!r}: dkron take {old.name} stops it there"
         else:
             text = f"nobody would run job {old.name!r}: dkron give-back {old.name} returns it to its old scheduler"
         raise WrongSide("shadow", f"{text}. To change only this side, run dkron compare --forget {old.name} first")
