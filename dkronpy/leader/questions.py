@@ -37,7 +37,7 @@ class _Awaited:
 
 
 @dataclass(frozen=True)
-class _Line:
+class _NodeLine:
     """A node that is in session, and the answers that it owes, by number."""
 
     send: Callable[[QuestionPart], None]
@@ -49,12 +49,12 @@ class OpenQuestions:
     """A question is only valid in the session in which it was sent."""
 
     def __init__(self) -> None:
-        self._lines: dict[str, _Line] = {}
+        self._lines: dict[str, _NodeLine] = {}
         self._numbers = itertools.count(1)
 
     def begin(self, node: str, inventory: Inventory, send: Callable[[QuestionPart], None]) -> None:
         """Note that a node has accepted a session."""
-        self._lines[node] = _Line(send, inventory.takes_questions)
+        self._lines[node] = _NodeLine(send, inventory.takes_questions)
 
     def end(self, node: str) -> None:
         """Note that a node's session has ended."""

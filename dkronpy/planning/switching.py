@@ -73,7 +73,7 @@ def waiting_since(job: Job, state: JobState) -> int | None:
     return max((job.since, *state.settled)) if state.adopted == job.since else None
 
 
-class Verdict(msgspec.Struct, frozen=True):
+class Consensus(msgspec.Struct, frozen=True):
     """What the answers of all old schedulers of a job amount to. Without `refused` or `waiting`, `cuts` has the nodes
     that have the job."""
 
@@ -82,20 +82,20 @@ class Verdict(msgspec.Struct, frozen=True):
     waiting: str = ""
 
 
-def verdict(answers: Mapping[str, Switched], *, begun: bool) -> Verdict:
+def verdict(answers: Mapping[str, Switched], *, begun: bool) -> Consensus:
     """Combine the answers, by node. Once the switch has `begun`, a refusal only ends it if no other node may have
     carried it out."""
     present = {node: answer for node, answer in answers.items() if not answer.absent}
     if not present:
         where = f" on {', '.join(answers)}" if any(answers) else ""
-        return Verdict(refused=f"the old scheduler{where} doesn't have the job: import it again, or use --by-hand")
+        return Consensus(refused=f"the old scheduler{where} doesn't have the job: import it again, or use --by-hand")
     refused = _reason({node: answer.refused for node, answer in present.items()})
     waiting = _reason({node: answer.waiting for node, answer in present.items()})
     if refused and (not begun or all(answer.refused for answer in present.values())):
-        return Verdict(refused=refused)
+        return Consensus(refused=refused)
     if refused or waiting:
-        return Verdict(waiting=refused or waiting)
-    return Verdict({node: answer.cut for node, answer in present.items()})
+        return Consensus(waiting=refused or waiting)
+    return Consensus({node: answer.cut for node, answer in present.items()})
 
 
 def _reason(by_node: Mapping[str, str]) -> str:
