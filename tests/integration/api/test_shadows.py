@@ -202,7 +202,7 @@ async def test_a_shadow_counts_in_no_figure(node: ApiNode, api: TestClient) -> N
     await node.fly(replace(failed, group=NOW - SECOND, finished=NOW))
 
     overview = await ask(api, "/v1/overview")
-    assert overview["jobs"] == {"total": 3, "disabled": 0, "failing": 0, "in_outage": 0, "shadow": 1}
+    assert overview["jobs"] == {"total": 3, "disabled": 0, "failing": 0, "in_outage": 0, "shadow": 1, "moving": 0}
     assert (overview["day"]["skipped"], overview["problems"]) == (2, [])
     assert [fire["job"] for fire in overview["upcoming"]] == ["live", "taken"]
     counts = await ask(api, "/v1/period")

@@ -17,6 +17,7 @@ class Dkron:
 
     def __init__(self, agent: Agent) -> None:
         self._environ = {**os.environ, "DKRON_API_URL": f"http://{HOST}:{agent.port}", "TZ": "UTC"}
+        self._environ.pop("COLUMNS", None)  # the workers of a parallel run have it
 
     def start(self, *argv: str) -> subprocess.Popen[str]:
         return subprocess.Popen(

@@ -96,6 +96,11 @@ def write(client: Client, plan: Plan) -> Plan:
     return plan
 
 
+def take(client: Client, name: str) -> None:
+    client.take_over(name, by_hand=True)
+    client.finish_switch(name)
+
+
 def moving(client: Client) -> set[str]:
     return {job["name"] for job in client.jobs({"counterpart": "true"})}
 
@@ -115,7 +120,7 @@ def test_a_job_that_was_taken_is_disabled_only_at_the_source(client: Client) -> 
     write(client, planned(client, mapped("taken")))
     stopped = mapped("taken", disabled=True)
     assert planned(client, stopped).differs == ["disabled"]
-    client.set_shadow("taken", False)
+    take(client, "taken")
     assert planned(client, stopped).action == "unchanged"
     write(client, planned(client, mapped("taken", disabled=True, owner="ann"), replace=True))
     job = client.job("taken")
@@ -125,7 +130,7 @@ def test_a_job_that_was_taken_is_disabled_only_at_the_source(client: Client) -> 
 def test_a_job_that_is_taken_during_an_import_stays_taken(client: Client) -> None:
     write(client, planned(client, mapped("raced")))
     plan = planned(client, mapped("raced", owner="ann"), replace=True)
-    client.set_shadow("raced", False)
+    take(client, "raced")
     write(client, plan)
     assert (client.job("raced")["owner"], client.job("raced")["shadow"]) == ("ann", False)
 
