@@ -7,6 +7,7 @@ from typing import Final
 
 from dkronpy.catalog.mirror import Change, Mirror, Versioned
 from dkronpy.history.rules import deleted
+from dkronpy.model.dependency import ancestors
 from dkronpy.model.execution import Execution
 from dkronpy.model.job import Hash, Job, JobState
 from dkronpy.model.names import is_made_from, name_for
@@ -109,3 +110,15 @@ class DeletedJobs:
             self.until[name] = until
         else:
             self.until.pop(name, None)
+
+
+def ancestors_of(mirror: Mirror, job: Job) -> list[Job]:
+    """Return the job's ancestors that exist. Raises LoopError."""
+    if not job.parents:
+        return []
+    jobs = mirror.jobs
+
+    def parents(name: str) -> tuple[str, ...]:
+        return job.parents if name == job.name else jobs[name].value.parents if name in jobs else ()
+
+    return [jobs[name].value for name in ancestors(job.name, parents) if name in jobs]

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 import msgspec
 
-from dkronpy.catalog.job_names import other_name, state_of
+from dkronpy.catalog.job_names import ancestors_of, other_name, state_of
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.moves import check_edit
@@ -25,7 +25,7 @@ from dkronpy.catalog.writing import (
     is_owned,
 )
 from dkronpy.model.activity import Action, ObjectKind, changed_fields
-from dkronpy.model.dependency import LoopError, ancestors
+from dkronpy.model.dependency import LoopError
 from dkronpy.model.execution import Trigger
 from dkronpy.model.figures import Figures
 from dkronpy.model.job import Edit, Job, JobState
@@ -132,8 +132,7 @@ class Jobs(Writer):
             changed = old is None or counts is not None or job != msgspec.structs.replace(old, since=since)
             if changed:
                 operations += [
-                    Put(keys.job(name), encode(job.storable)),
-                    Put(keys.edit(name, since), encode(Edit(since, by, job, counts).storable)),
+                    *self._put_revisions([job], by, counts),
                     self._written(by, old, job, restored=state is not None),
                 ]
                 if not set(job.parents) <= set(() if old is None else old.parents):
@@ -252,7 +251,7 @@ class Jobs(Writer):
         for error in parent_errors(self._mirror, job):
             raise error
         jobs = self._mirror.jobs
-        return [guard(self._keys.job(name), jobs[name]) for name in _ancestors(self._mirror, job)]
+        return [guard(self._keys.job(above.name), jobs[above.name]) for above in ancestors_of(self._mirror, job)]
 
 
 def kept_shadow(job: Job, old: Job | None) -> Job:
@@ -278,24 +277,12 @@ def parent_errors(
         if len(siblings) >= MAX_DEPENDENTS and job.name not in siblings:
             yield JobError(place, f"{parent!r} already has {MAX_DEPENDENTS} dependent jobs, and can't have more")
     try:
-        if len(_ancestors(mirror, job)) > MAX_ANCESTORS:
+        if len(ancestors_of(mirror, job)) > MAX_ANCESTORS:
             yield JobError(
                 field, f"a job can have at most {MAX_ANCESTORS} ancestors (parents, their parents and so on)"
             )
     except LoopError as error:
         yield JobError(field, f"{error}: a job can't be its own parent, directly or through others")
-
-
-def _ancestors(mirror: Mirror, job: Job) -> list[str]:
-    """Return the names of the job's ancestors that exist. Raises LoopError."""
-    if not job.parents:
-        return []
-    jobs = mirror.jobs
-
-    def parents(name: str) -> tuple[str, ...]:
-        return job.parents if name == job.name else jobs[name].value.parents if name in jobs else ()
-
-    return [name for name in ancestors(job.name, parents) if name in jobs]
 
 
 def _check_expected(job: Versioned[Job] | None, expect: int | None) -> None:

@@ -6,12 +6,12 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from dkronpy.catalog.job_names import ancestors_of
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.writing import JobNotFound, Owned, Writer, WrongSide, guard
 from dkronpy.model.activity import Action, ObjectKind
-from dkronpy.model.dependency import ancestors
-from dkronpy.model.job import Edit, Job
+from dkronpy.model.job import Job
 from dkronpy.model.moving import Counterpart, Move, Switch
 from dkronpy.planning.switching import revisions, waiting_revision
 from dkronpy.store.contract import Delete, Operation, Put
@@ -33,13 +33,6 @@ def moving_jobs(mirror: Mirror) -> Iterator[tuple[Job, Move]]:
 def roots_of(mirror: Mirror, job: Job) -> list[Job]:
     """Return the job's ancestors that have no parents."""
     return [above for above in ancestors_of(mirror, job) if not above.parents]
-
-
-def ancestors_of(mirror: Mirror, job: Job) -> list[Job]:
-    """Return the stored ancestors of a stored job."""
-    jobs = mirror.jobs
-    names = ancestors(job.name, lambda name: jobs[name].value.parents if name in jobs else ())
-    return [jobs[name].value for name in names if name in jobs]
 
 
 def check_edit(mirror: Mirror, old: Job, new: Job | None) -> None:
@@ -181,11 +174,8 @@ class Moves(Writer):
                 continue
             who = by or ("" if move.switch is None else move.switch.by)
             operations: list[Operation] = [Put(keys.move(name), encode(new))]
-            operations += [
-                Put(keys.edit(name, each.since), encode(Edit(each.since, who, each).storable)) for each in edits
-            ]
             if edits:
-                operations.append(Put(keys.job(name), encode(edits[-1].storable)))
+                operations += self._put_revisions(edits, who)
             if act := _act(job, move, edits[-1] if edits else job, new):
                 operations.append(self._audit(who, act[0], ObjectKind.JOB, name, detail=act[1]))
             guards = [guard(keys.job(name), mirror.jobs[name]), guard(keys.move(name), mirror.moves[name])]

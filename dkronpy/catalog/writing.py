@@ -13,7 +13,7 @@ import msgspec
 from dkronpy.catalog.keys import RecordKind, encode
 from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.model.activity import MAX_DETAIL, Action, AuditEntry, ObjectKind, changed_fields
-from dkronpy.model.job import Job
+from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.records import ConcurrencyGroup
 from dkronpy.store.contract import Conflict, Delete, Guard, Operation, Put, Store
 
@@ -196,6 +196,18 @@ class Writer:
         shows."""
         action = Action.DELETED if new is None else Action.CREATED if old is None else Action.CHANGED
         return self._audit(by, action, kind, name, detail=", ".join((*changed_fields(old, new), *more)))
+
+    def _put_revisions(self, revisions: Sequence[Job], by: str, restored: JobState | None = None) -> list[Put]:
+        """Return the operations that make the last of a job's revisions its definition, and record an edit for each.
+        `restored` are the counters that a restore brings along."""
+        keys, newest = self._keys, revisions[-1]
+        return [
+            Put(keys.job(newest.name), encode(newest.storable)),
+            *(
+                Put(keys.edit(job.name, job.since), encode(Edit(job.since, by, job, restored).storable))
+                for job in revisions
+            ),
+        ]
 
     def _free_group(self, job: str, wanted: int) -> int:
         """Return `wanted`, or the next number that no run and no trigger of the job has."""

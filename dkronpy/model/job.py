@@ -158,7 +158,7 @@ class Handover(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Marks a revision that only applies while the job is switched from one scheduler to another."""
 
     open: bool = False
-    """Whether it is still unknown whose the fires are. They wait, and later revisions decide them."""
+    """Whether it is still unknown which side runs the fires. They wait, and later revisions decide them."""
     elsewhere: tuple[str, ...] = ()
     """The nodes on which the other scheduler runs these fires."""
 
@@ -291,6 +291,11 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     def external(self) -> bool:
         """Whether the job runs elsewhere."""
         return self.executor == EXTERNAL
+
+    @property
+    def may_overlap(self) -> bool:
+        """Whether several of its runs may be in flight at once."""
+        return self.concurrency is Concurrency.ALLOW
 
     @property
     def dsari_name(self) -> str:

@@ -8,9 +8,9 @@ from collections.abc import Callable, Coroutine, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
 from dkronpy.catalog.catalog import Catalog
-from dkronpy.catalog.job_names import open_runs, state_of
+from dkronpy.catalog.job_names import ancestors_of, open_runs, state_of
 from dkronpy.catalog.mirror import Change
-from dkronpy.catalog.moves import ancestors_of, moving_jobs, roots_of
+from dkronpy.catalog.moves import moving_jobs, roots_of
 from dkronpy.catalog.writing import JobError
 from dkronpy.model.job import Job
 from dkronpy.model.member import Member
@@ -114,7 +114,7 @@ class Switcher:
         since = switching.waiting_since(job, state_of(self._mirror, job.name))
         if since is None or self._now() < since + switching.MARGIN:
             return None
-        if self._in_flight(job.name) and switching.must_not_overlap(job):
+        if self._in_flight(job.name) and not job.may_overlap:
             await _logged(self._moves.note(job, "its last run here is still in flight"))
             return None
         errand = Errand.STOP if job.shadow else Errand.RESUME

@@ -47,16 +47,12 @@ def refusal(job: Job, nodes: Sequence[Member], *, paused: bool) -> str:
 
 def postponement(job: Job, now: int, *, in_flight: bool) -> str:
     """Return why this is a bad moment for a switch, or "". `in_flight` says whether a run is in flight here."""
-    if in_flight and must_not_overlap(job):
+    if in_flight and not job.may_overlap:
         return "a run is in flight here, and the job does not allow overlap"
     fire = fire_between(job, now, now + QUIET)
     if fire is not None and fire_between(job, fire, fire + 2 * QUIET) is None:
         return "it is about to fire"
     return ""
-
-
-def must_not_overlap(job: Job) -> bool:
-    return job.concurrency is not Concurrency.ALLOW
 
 
 # ---- While they wait.
@@ -132,7 +128,7 @@ def _between(job: Job, start: int, cuts: Mapping[str, int]) -> Job:
         since=start,
         handover=Handover(),
         catchup=Catchup(max(job.catchup.window, LATE), policy),
-        concurrency=Concurrency.QUEUE if must_not_overlap(job) else Concurrency.ALLOW,
+        concurrency=Concurrency.ALLOW if job.may_overlap else Concurrency.QUEUE,
     )
     switched = {node for node, cut in cuts.items() if cut <= start}
     if not switched or len(switched) == len(cuts):

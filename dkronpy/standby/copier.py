@@ -17,7 +17,7 @@ from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.secrets import JobSecrets, Sealing
 from dkronpy.catalog.standby import shared_kinds, shared_records
 from dkronpy.catalog.writing import Writer, first_names, guard
-from dkronpy.model.job import Edit, Job, JobState
+from dkronpy.model.job import Job, JobState
 from dkronpy.model.standby import BY, Bulletin, Pairing
 from dkronpy.standby.rules import Copied
 from dkronpy.store.contract import Delete, Guard, Operation, Put, Store, TooLarge
@@ -142,10 +142,7 @@ class Copier(Writer):
         if old is None and new.name in self._mirror.states:  # a deleted job had this name
             before = max((edit.since for edit in await self._jobs.edits(new.name)), default=0)
         job = replace(new, since=max(new.since, before + 1))
-        return [
-            Put(self._keys.job(job.name), encode(job.storable)),
-            Put(self._keys.edit(job.name, job.since), encode(Edit(job.since, BY, job).storable)),
-        ]
+        return self._put_revisions([job], BY)
 
     async def _delete_jobs(self, *, keep: Collection[str]) -> None:
         """Delete the jobs that the other cluster lacks, dependent ones first. The parent of one to keep stays, too."""

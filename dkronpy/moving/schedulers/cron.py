@@ -12,7 +12,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.model.job import Concurrency
 from dkronpy.model.moving import Observation, OldRun, Subject, Switched
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND
@@ -143,7 +142,7 @@ class _Machine:
 
     def in_flight(self, subject: Subject, placed: PlacedLine) -> str:
         """Say why a job whose runs must not overlap may have one in flight."""
-        if subject.job.concurrency is Concurrency.ALLOW or not self._commands:
+        if subject.job.may_overlap or not self._commands:
             return ""
         if isinstance(self._recent, CronLogError) or placed.entry.line.startswith("-"):
             return f"cron is running process {min(self._commands)}, and no log says whether it is this job's"

@@ -208,7 +208,7 @@ class DkronSwitch:
     def _must_end(self, job: Job, there: Json) -> bool:
         """Whether runs of the job, or of one that runs after it, must not overlap."""
         exclusive = (each.get("concurrency") not in (None, "", Concurrency.ALLOW) for each in self._line(there))
-        return job.concurrency is not Concurrency.ALLOW or any(exclusive)
+        return not job.may_overlap or any(exclusive)
 
     def _line(self, there: Json) -> list[Json]:
         """Return a job and all that run after it, parents first."""

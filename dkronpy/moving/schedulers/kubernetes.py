@@ -24,7 +24,6 @@ from dkronpy.executors.kubernetes.cluster import ApiError, Cluster
 from dkronpy.files.documents import read_documents
 from dkronpy.files.text import decoded
 from dkronpy.importing.kubernetes import listed_objects
-from dkronpy.model.job import Concurrency
 from dkronpy.model.moving import Observation, OldRun, Subject, Switched
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND
@@ -236,4 +235,4 @@ def _busy(cron_job: CronJob, jobs: Sequence[BatchJob], since: int, now: int) -> 
 
 def _in_flight(subject: Subject, jobs: Sequence[BatchJob]) -> str:
     running = [job.metadata.name for job in jobs if job.run.running]
-    return f"the Job {running[0]} is still running" if running and subject.job.concurrency != Concurrency.ALLOW else ""
+    return f"the Job {running[0]} is still running" if running and not subject.job.may_overlap else ""

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from dkronpy.importing.oncalendar import parse_calendar
 from dkronpy.importing.unit_files import TIMES, time_span
-from dkronpy.model.job import Concurrency, Job
+from dkronpy.model.job import Job
 from dkronpy.model.moving import Counterpart, Observation, OldRun, Subject, Switched
 from dkronpy.model.scalars import as_switch
 from dkronpy.model.times import rfc3339
@@ -228,7 +228,7 @@ def _not_triggered(timer: TimerState, fire: int) -> str:
 
 
 def _in_flight(job: Job, manager: ServiceManager, timing: Timing) -> str:
-    if job.concurrency != Concurrency.ALLOW and timing.service and manager.is_running(timing.service):
+    if not job.may_overlap and timing.service and manager.is_running(timing.service):
         return f"{timing.service} is still running"
     return ""
 
