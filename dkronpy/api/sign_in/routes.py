@@ -188,7 +188,10 @@ class SignInRoutes:
     async def ended(self, request: web.Request) -> web.Response:
         """End the sessions of somebody who has signed out at the provider, which sends a logout token."""
         settings = self._settings()
-        token = (await request.post()).get("logout_token", "")
+        try:
+            token = (await request.post()).get("logout_token", "")
+        except (ValueError, LookupError) as error:
+            raise Problem(400, f"the body must be a form with logout_token: {error}") from None
         try:
             who, session = await self._provider(settings).signed_out(token if isinstance(token, str) else "")
         except ProviderError as error:
