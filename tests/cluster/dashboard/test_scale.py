@@ -21,7 +21,7 @@ EXECUTIONS = 20_000
 RATE = 50
 """Runs per second."""
 UPDATES = 3000 if FULL else 20
-WEIGHT = 250_000
+WEIGHT = 200_000
 """Bytes of the first load, compressed."""
 NEWEST = "document.querySelector('.table .name').innerText"
 HOLD_TIMERS = """
@@ -70,7 +70,7 @@ def test_first_load_is_light(large: str, browser: Browser, record_property: Reco
     record_property("bytes", weight)
     assert len(files) > 30
     assert 20_000 < weight <= WEIGHT
-    assert all("uplot.js" not in name and "/later/" not in name for name, _ in files)
+    assert all("uplot.js" not in name and "/editor/" not in name for name, _ in files)
 
 
 def open_runs(origin: str, browser: Browser) -> None:

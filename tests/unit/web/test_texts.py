@@ -42,9 +42,9 @@ def keys(file: str, name: str) -> set[str]:
         ("parts/state.js", "TRIGGERS", set(Trigger)),
         ("views/job/explain.js", "VERDICTS", set(Verdict)),
         ("views/job/summary.js", "OVERLAPS", set(Concurrency)),
-        ("views/later/compare-parts.js", "STANDINGS", set(ComparisonStatus)),
-        ("views/later/compare-parts.js", "SCHEDULERS", set(OldScheduler)),
-        ("views/later/compare-parts.js", "SIDES", set(Side)),
+        ("views/compare/parts.js", "STANDINGS", set(ComparisonStatus)),
+        ("views/compare/parts.js", "SCHEDULERS", set(OldScheduler)),
+        ("views/compare/parts.js", "SIDES", set(Side)),
     ],
 )
 def test_every_value_has_a_text(file: str, name: str, values: set[str]) -> None:

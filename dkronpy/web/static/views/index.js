@@ -11,26 +11,26 @@ effect(() => {
   if (begun.value) Object.values(MOST_USED).forEach((load) => load().catch(() => undefined)); // `lazy` tries again, and tells if that fails
 });
 
-const Access = lazy(() => import('./later/access.js'), 'Access');
-const Activity = lazy(() => import('./later/activity.js'), 'Activity');
-const Calendar = lazy(() => import('./later/calendar.js'), 'Calendar');
+const Access = lazy(() => import('./access/access.js'), 'Access');
+const Activity = lazy(() => import('./activity.js'), 'Activity');
+const Calendar = lazy(() => import('./calendars/calendar.js'), 'Calendar');
 const CalendarEditor = lazy(() => import('./editor/calendar.js'), 'CalendarEditor');
-const Calendars = lazy(() => import('./later/calendars.js'), 'Calendars');
+const Calendars = lazy(() => import('./calendars/calendars.js'), 'Calendars');
 const Channel = lazy(() => import('./editor/channel.js'), 'ChannelEditor');
-const Compare = lazy(() => import('./later/compare.js'), 'Compare');
-const Comparison = lazy(() => import('./later/comparison.js'), 'Comparison');
+const Compare = lazy(() => import('./compare/compare.js'), 'Compare');
+const Comparison = lazy(() => import('./compare/comparison.js'), 'Comparison');
 const Editor = lazy(() => import('./editor/editor.js'), 'Editor');
 const Execution = lazy(MOST_USED.run, 'Execution');
-const Groups = lazy(() => import('./later/groups.js'), 'Groups');
+const Groups = lazy(() => import('./groups.js'), 'Groups');
 const Job = lazy(MOST_USED.job, 'Job');
 const Jobs = lazy(MOST_USED.jobs, 'Jobs');
-const Load = lazy(() => import('./later/load.js'), 'Load');
-const Node = lazy(() => import('./later/node.js'), 'Node');
-const Nodes = lazy(() => import('./later/nodes.js'), 'Nodes');
-const Notifications = lazy(() => import('./later/notifications.js'), 'Notifications');
+const Load = lazy(() => import('./load.js'), 'Load');
+const Node = lazy(() => import('./nodes/node.js'), 'Node');
+const Nodes = lazy(() => import('./nodes/nodes.js'), 'Nodes');
+const Notifications = lazy(() => import('./notifications.js'), 'Notifications');
 const Role = lazy(() => import('./editor/role.js'), 'RoleEditor');
-const Runs = lazy(() => import('./later/runs.js'), 'Runs');
-const Secrets = lazy(() => import('./later/secrets.js'), 'Secrets');
+const Runs = lazy(() => import('./runs.js'), 'Runs');
+const Secrets = lazy(() => import('./secrets.js'), 'Secrets');
 const Silence = lazy(() => import('./editor/silence.js'), 'SilenceEditor');
 
 /** The entries of the navigation. One with `wanted` only appears if that is true of the overview, or while it is open. */

@@ -11,7 +11,7 @@ import { DelayFilter, StateFilter } from '../../parts/run-filters.js';
 import { startsHere } from '../../parts/run-job.js';
 import { RunPages } from '../../parts/run-pages.js';
 
-const BackfillDialog = lazy(() => import('../later/job-backfill.js'), 'BackfillDialog');
+const BackfillDialog = lazy(() => import('./backfill.js'), 'BackfillDialog');
 
 export function JobRuns({ job, beat, allows }) {
   const { status = '', late = '' } = route.value.query;

@@ -13,10 +13,10 @@ import { addressIn, Outward } from '../../parts/outward.js';
 import { RunList } from '../../parts/runs.js';
 import { JobWaiting } from './waiting.js';
 
-const JobDependencies = lazy(() => import('../later/job-dependencies.js'), 'JobDependencies');
-const JobReporting = lazy(() => import('../later/job-reporting.js'), 'JobReporting');
-const JobHistory = lazy(() => import('../later/job-history.js'), 'JobHistory');
-const Markdown = lazy(() => import('../later/markdown.js'), 'Markdown');
+const JobDependencies = lazy(() => import('./dependencies.js'), 'JobDependencies');
+const JobReporting = lazy(() => import('./reporting.js'), 'JobReporting');
+const JobHistory = lazy(() => import('./history.js'), 'JobHistory');
+const Markdown = lazy(() => import('../../parts/markdown.js'), 'Markdown');
 
 export function JobSummary({ job, beat, allows }) {
   const runs = useLoad((signal) => get(jobPath(job.name, 'executions'), { skipped: true, limit: 5, output_size_limit: 0, last_line: true }, { signal }), [job.name, beat]);

@@ -15,7 +15,7 @@ import { Running, Upcoming } from './now.js';
 import { Tiles } from './tiles.js';
 import { Broken, Recovered, Silences, Unsettled } from './troubles.js';
 
-const FirstJob = lazy(() => import('../later/first-job.js'), 'FirstJob');
+const FirstJob = lazy(() => import('../start/first-job.js'), 'FirstJob');
 const NORMAL = '24h';
 const EVERY = 5000; // ms between two requests while things change
 const SHARED = 5100; // ms after which the server no longer gives an answer from before a change

@@ -1,11 +1,11 @@
 // The number of fires in each minute of the next day, and the jobs that are due in a minute or an hour.
-import { computed, html, useEffect, useRef, useState } from '../../lib.js';
-import { get } from '../../core/api.js';
-import { useLoad } from '../../core/load.js';
-import { href, route, setQuery } from '../../core/router.js';
-import { dayKey, ms, now, show } from '../../core/time.js';
-import { Choice } from '../../parts/filters.js';
-import { Card, Empty, Failure, Heading } from '../../parts/page.js';
+import { computed, html, useEffect, useRef, useState } from '../lib.js';
+import { get } from '../core/api.js';
+import { useLoad } from '../core/load.js';
+import { href, route, setQuery } from '../core/router.js';
+import { dayKey, ms, now, show } from '../core/time.js';
+import { Choice } from '../parts/filters.js';
+import { Card, Empty, Failure, Heading } from '../parts/page.js';
 
 const CELL = 12;
 const LEVELS = 5;

@@ -1,14 +1,14 @@
 // Who did or tried what, and from where, newest first.
-import { html, useState } from '../../lib.js';
-import { get } from '../../core/api.js';
-import { useEvents } from '../../core/live.js';
-import { useLoad, useThrottled } from '../../core/load.js';
-import { limitsOf, period } from '../../core/period.js';
-import { href, route } from '../../core/router.js';
-import { relative, show } from '../../core/time.js';
-import { Card, Empty, Failure, Heading } from '../../parts/page.js';
-import { PeriodFilter } from '../../parts/period.js';
-import { Choice, TextFilter } from '../../parts/filters.js';
+import { html, useState } from '../lib.js';
+import { get } from '../core/api.js';
+import { useEvents } from '../core/live.js';
+import { useLoad, useThrottled } from '../core/load.js';
+import { limitsOf, period } from '../core/period.js';
+import { href, route } from '../core/router.js';
+import { relative, show } from '../core/time.js';
+import { Card, Empty, Failure, Heading } from '../parts/page.js';
+import { PeriodFilter } from '../parts/period.js';
+import { Choice, TextFilter } from '../parts/filters.js';
 
 const FIRST = 100;
 const MOST = 1000;

@@ -1,8 +1,8 @@
 // A chart of runs over time, drawn by uPlot in the page's colours. A click on a point opens its run.
-import uPlot from '../../vendor/uplot.js';
-import { html, useEffect, useRef } from '../../lib.js';
-import { theme } from '../../core/prefs.js';
-import { dayKey, show, span, zoneOf } from '../../core/time.js';
+import uPlot from '../vendor/uplot.js';
+import { html, useEffect, useRef } from '../lib.js';
+import { theme } from '../core/prefs.js';
+import { dayKey, show, span, zoneOf } from '../core/time.js';
 
 const SECOND = 1000;
 const MINUTE = 60 * SECOND;

@@ -7,8 +7,8 @@ import { TextFilter } from '../../parts/filters.js';
 import { Card, Empty, Failure, Heading } from '../../parts/page.js';
 import { Pager } from '../../parts/pager.js';
 import { Shown } from '../../parts/state.js';
-import { agreedOf, counted, GreenAfter, isSwitching, LookNow, schedulerOf, sideOf, standingOf, STANDINGS, useComparisons } from './compare-parts.js';
-import { isReady, SwitchDialog, switchOf, switchOne, takeGreen, wayOf, withMoves } from './compare-switch.js';
+import { agreedOf, counted, GreenAfter, isSwitching, LookNow, schedulerOf, sideOf, standingOf, STANDINGS, useComparisons } from './parts.js';
+import { isReady, SwitchDialog, switchOf, switchOne, takeGreen, wayOf, withMoves } from './switch.js';
 
 const SIZE = 50;
 const ORDER = Object.keys(STANDINGS);

@@ -1,12 +1,12 @@
 // The concurrency groups: their limits, what runs in them and what waits.
-import { html, useState } from '../../lib.js';
-import { may } from '../../core/access.js';
-import { ask, get } from '../../core/api.js';
-import { useEvents } from '../../core/live.js';
-import { useLoad, useThrottled } from '../../core/load.js';
-import { href } from '../../core/router.js';
-import { attempt, Dialog } from '../../parts/dialog.js';
-import { Card, Empty, Failure, Heading } from '../../parts/page.js';
+import { html, useState } from '../lib.js';
+import { may } from '../core/access.js';
+import { ask, get } from '../core/api.js';
+import { useEvents } from '../core/live.js';
+import { useLoad, useThrottled } from '../core/load.js';
+import { href } from '../core/router.js';
+import { attempt, Dialog } from '../parts/dialog.js';
+import { Card, Empty, Failure, Heading } from '../parts/page.js';
 
 const SHOWN = 8;
 const HEARD = ['execution', 'job', 'group'];

@@ -7,8 +7,8 @@ import { href } from '../../core/router.js';
 import { dayKey, span } from '../../core/time.js';
 import { Card, Empty, Failure } from '../../parts/page.js';
 import { isOpen } from '../../parts/state.js';
-import { Calendar } from '../../charts/later/calendar.js';
-import { Chart } from '../../charts/later/chart.js';
+import { Calendar } from '../../charts/calendar.js';
+import { Chart } from '../../charts/chart.js';
 
 const KEPT = 2000;
 const DRAWN = 500;

@@ -1,19 +1,19 @@
 // The channels, the silences, and what was sent.
-import { html, useState } from '../../lib.js';
-import { may } from '../../core/access.js';
-import { get } from '../../core/api.js';
-import { overview, useEvents } from '../../core/live.js';
-import { useLoad, useThrottled } from '../../core/load.js';
-import { limitsOf, period } from '../../core/period.js';
-import { href, route, setQuery } from '../../core/router.js';
-import { relative, show } from '../../core/time.js';
-import { KINDS } from '../../parts/channel-kinds.js';
-import { Choice } from '../../parts/filters.js';
-import { Icon } from '../../parts/icons.js';
-import { Delay, Delivery, receiver, testChannel } from '../../parts/notifications.js';
-import { Card, Empty, Failure, Heading } from '../../parts/page.js';
-import { PeriodFilter } from '../../parts/period.js';
-import { SilenceButton, Silenced, SilenceList, silencesOf } from '../../parts/silences.js';
+import { html, useState } from '../lib.js';
+import { may } from '../core/access.js';
+import { get } from '../core/api.js';
+import { overview, useEvents } from '../core/live.js';
+import { useLoad, useThrottled } from '../core/load.js';
+import { limitsOf, period } from '../core/period.js';
+import { href, route, setQuery } from '../core/router.js';
+import { relative, show } from '../core/time.js';
+import { KINDS } from '../parts/channel-kinds.js';
+import { Choice } from '../parts/filters.js';
+import { Icon } from '../parts/icons.js';
+import { Delay, Delivery, receiver, testChannel } from '../parts/notifications.js';
+import { Card, Empty, Failure, Heading } from '../parts/page.js';
+import { PeriodFilter } from '../parts/period.js';
+import { SilenceButton, Silenced, SilenceList, silencesOf } from '../parts/silences.js';
 
 const FIRST = 50;
 const ALL = 500;

@@ -8,13 +8,13 @@ import { Ticks } from './ticks.js';
 const NEAR = 3_600_000;
 const ENOUGH = 3;
 
-export function Timeline({ fires: all }) {
+export function Upcoming({ fires: all }) {
   const from = now.value;
   const near = all.filter(({ time }) => ms(time) < from + NEAR); // a distant fire would squeeze the others together
   const fires = near.length >= ENOUGH ? near : all;
   const width = Math.max(ms(fires.at(-1).time) - from, 1000);
   return html`<div>
-    <div class="timeline" aria-hidden="true">
+    <div class="fire-marks" aria-hidden="true">
       ${fires.map(({ job, time }) => html`<a key=${job} href=${href(['jobs', job])} tabindex="-1"
         title="${job}: ${show(time, 'full', zoneOfJob(job))}" style=${{ left: `${Math.min(Math.max((ms(time) - from) / width, 0), 1) * 98 + 1}%` }}></a>`)}
     </div>

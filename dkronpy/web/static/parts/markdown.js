@@ -1,7 +1,7 @@
 // Text in Markdown as elements. HTML in it is shown as text, and images as links, because the page loads nothing from other sites.
-import { lexer } from '../../vendor/marked.js';
-import { html, useMemo } from '../../lib.js';
-import { addressIn, Outward } from '../../parts/outward.js';
+import { lexer } from '../vendor/marked.js';
+import { html, useMemo } from '../lib.js';
+import { addressIn, Outward } from './outward.js';
 
 const PROTOCOLS = ['http:', 'https:', 'mailto:'];
 

@@ -7,8 +7,8 @@ import { show, span } from '../../core/time.js';
 import { Card, Facts, Failure, Heading } from '../../parts/page.js';
 import { Shown } from '../../parts/state.js';
 import { Why } from '../../parts/why.js';
-import { agreedOf, GreenAfter, isSwitching, LookNow, schedulerOf, sideOf, standingOf, STANDINGS, useComparisons } from './compare-parts.js';
-import { CallOff, SwitchDialog, switchOf, switchOne, wayOf, withMoves } from './compare-switch.js';
+import { agreedOf, GreenAfter, isSwitching, LookNow, schedulerOf, sideOf, standingOf, STANDINGS, useComparisons } from './parts.js';
+import { CallOff, SwitchDialog, switchOf, switchOne, wayOf, withMoves } from './switch.js';
 
 const FIRES = {
   both: 'on both sides', only_there: 'only there', only_here: 'only here', earlier: 'earlier there', later: 'later there',

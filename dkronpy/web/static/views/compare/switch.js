@@ -4,7 +4,7 @@ import { ask, jobPath, post } from '../../core/api.js';
 import { show } from '../../core/time.js';
 import { attempt, Dialog, toast } from '../../parts/dialog.js';
 import { each } from '../jobs/bulk.js';
-import { counted, isSwitching, schedulerOf, useSingleAction } from './compare-parts.js';
+import { counted, isSwitching, schedulerOf, useSingleAction } from './parts.js';
 
 const TAKE = { word: 'Take', route: 'take', doing: 'Taking' };
 const GIVE_BACK = { word: 'Give back', route: 'give-back', doing: 'Giving back' };

@@ -1,15 +1,15 @@
 // The secrets of jobs. Their values are written here and never shown.
-import { html, useState } from '../../lib.js';
-import { ask, get } from '../../core/api.js';
-import { useEvents } from '../../core/live.js';
-import { useLoad, useThrottled } from '../../core/load.js';
-import { href } from '../../core/router.js';
-import { relative, show } from '../../core/time.js';
-import { attempt, confirm, Dialog } from '../../parts/dialog.js';
-import { Icon } from '../../parts/icons.js';
-import { Card, Empty, Failure, Heading } from '../../parts/page.js';
-import { Field } from '../editor/field.js';
-import { put, useDraft, useSaving } from '../editor/form.js';
+import { html, useState } from '../lib.js';
+import { ask, get } from '../core/api.js';
+import { useEvents } from '../core/live.js';
+import { useLoad, useThrottled } from '../core/load.js';
+import { href } from '../core/router.js';
+import { relative, show } from '../core/time.js';
+import { attempt, confirm, Dialog } from '../parts/dialog.js';
+import { Icon } from '../parts/icons.js';
+import { Card, Empty, Failure, Heading } from '../parts/page.js';
+import { Field } from './editor/field.js';
+import { put, useDraft, useSaving } from './editor/form.js';
 
 const SHOWN = 8;
 const BLANK = { name: '', description: '' };

@@ -1,15 +1,15 @@
 // The executions of all jobs, with filters.
-import { html, useEffect, useState } from '../../lib.js';
-import { may } from '../../core/access.js';
-import { useEvents } from '../../core/live.js';
-import { useThrottled } from '../../core/load.js';
-import { period } from '../../core/period.js';
-import { route, setQuery } from '../../core/router.js';
-import { TextFilter } from '../../parts/filters.js';
-import { Heading } from '../../parts/page.js';
-import { PeriodFilter } from '../../parts/period.js';
-import { DelayFilter, StateFilter, TriggerFilter } from '../../parts/run-filters.js';
-import { RunPages } from '../../parts/run-pages.js';
+import { html, useEffect, useState } from '../lib.js';
+import { may } from '../core/access.js';
+import { useEvents } from '../core/live.js';
+import { useThrottled } from '../core/load.js';
+import { period } from '../core/period.js';
+import { route, setQuery } from '../core/router.js';
+import { TextFilter } from '../parts/filters.js';
+import { Heading } from '../parts/page.js';
+import { PeriodFilter } from '../parts/period.js';
+import { DelayFilter, StateFilter, TriggerFilter } from '../parts/run-filters.js';
+import { RunPages } from '../parts/run-pages.js';
 
 const PERIODS = { 168: '7d' };
 

@@ -1,8 +1,8 @@
 // A calendar of the last year, with days coloured by result. Each day opens its runs.
-import { html } from '../../lib.js';
-import { between } from '../../core/period.js';
-import { href } from '../../core/router.js';
-import { dayKey, dayStart, show } from '../../core/time.js';
+import { html } from '../lib.js';
+import { between } from '../core/period.js';
+import { href } from '../core/router.js';
+import { dayKey, dayStart, show } from '../core/time.js';
 
 const DAY = 86_400_000;
 const WEEKS = 53;

@@ -1,6 +1,6 @@
 // Draws the graph of jobs and their parents from left to right.
-import { html } from '../../lib.js';
-import { href } from '../../core/router.js';
+import { html } from '../lib.js';
+import { href } from '../core/router.js';
 
 const [WIDTH, HEIGHT, GAP_X, GAP_Y] = [190, 40, 60, 14];
 const TONES = { success: 'good', failed: 'bad', partially_failed: 'bad' };

@@ -3,7 +3,7 @@ import { html } from '../../lib.js';
 import { get, jobPath } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { Card } from '../../parts/page.js';
-import { Graph } from '../../charts/later/graph.js';
+import { Graph } from '../../charts/graph.js';
 
 export function JobDependencies({ job, beat }) {
   const { data } = useLoad((signal) => get(jobPath(job.name, 'graph'), {}, { signal }), [job.name, beat]);
