@@ -40,12 +40,8 @@ _TYPES: Final = {
     ".svg": "image/svg+xml",
 }
 """The media type of each suffix that is served. Other files, such as licences, are not."""
-_STYLES: Final = (
-    *(f"css/{name}.css" for name in ("base", "shell", "parts", "overview", "runs", "jobs", "editor", "charts")),
-    "css/compare.css",
-    "vendor/uplot.css",
-)
-"""The style sheets, which are served as one, in this order."""
+_FIRST_STYLES: Final = ("css/base.css", "css/shell.css", "css/parts.css")
+"""All style sheets are served as one: these in this order, then the others by name."""
 _IMPORT: Final = re.compile(rb"""\bfrom\s*["'](\.[^"']+)["']""")
 
 
@@ -76,7 +72,8 @@ class StaticFiles:
             if path.suffix in _TYPES and path.is_file()
         }
         page = bodies.pop("index.html")
-        bodies["styles.css"] = b"".join(bodies.pop(path) for path in _STYLES)
+        styles = dict.fromkeys([*_FIRST_STYLES, *(path for path in bodies if path.endswith(".css"))])
+        bodies["styles.css"] = b"".join(bodies.pop(path) for path in styles)
         digest = hashlib.sha256(page)
         for path, body in bodies.items():
             digest.update(f"{path}\0{len(body)}\0".encode() + body)

@@ -6,5 +6,14 @@ export { Fragment, render } from './vendor/preact.js';
 export { useEffect, useLayoutEffect, useMemo, useRef, useState } from './vendor/preact-hooks.js';
 export { batch, computed, effect, signal } from './vendor/signals.js';
 
+/**
+ * Preact's `h`, with htm's cache of static elements turned off. Preact links each element to the tree that it is shown in,
+ * so a cached one would keep every older tree alive.
+ */
+function element(type, props, ...children) {
+  this[0] = 3; // tells htm that the element has changing parts
+  return h(type, props, ...children);
+}
+
 /** Create elements from a template. Values in it become text or components, never HTML. */
-export const html = htm.bind(h);
+export const html = htm.bind(element);
