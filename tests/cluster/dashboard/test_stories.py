@@ -1,30 +1,14 @@
-"""What people come for, and how many clicks it takes them. Filling in a field counts as one."""
+"""What people come for, and how many clicks it takes them."""
 
 from __future__ import annotations
 
 import pytest
 
 from tests.cluster.dashboard.conftest import Dashboard
-from tests.support.browser import Browser
+from tests.support.hand import Hand
 from tests.support.processes import until
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
-
-
-class Hand:
-    """Counts clicks."""
-
-    def __init__(self, browser: Browser) -> None:
-        self.browser = browser
-        self.clicks = 0
-
-    def click(self, selector: str, containing: str = "") -> None:
-        self.browser.click(selector, containing)
-        self.clicks += 1
-
-    def fill(self, selector: str, text: str) -> None:
-        self.browser.fill(selector, text)
-        self.clicks += 1
 
 
 def test_find_what_is_still_broken_and_run_it_again(dashboard: Dashboard) -> None:
