@@ -8,7 +8,7 @@ import { Ticks } from './ticks.js';
 const NEAR = 3_600_000;
 const ENOUGH = 3;
 
-export function Upcoming({ fires: all }) {
+export function FireMarks({ fires: all }) {
   const from = now.value;
   const near = all.filter(({ time }) => ms(time) < from + NEAR); // a distant fire would squeeze the others together
   const fires = near.length >= ENOUGH ? near : all;

@@ -2,7 +2,7 @@
 import { html } from '../../lib.js';
 import { href } from '../../core/router.js';
 import { ms, now, relative } from '../../core/time.js';
-import { Upcoming } from '../../charts/upcoming.js';
+import { FireMarks } from '../../charts/upcoming.js';
 import { Card, Empty } from '../../parts/page.js';
 import { elapsed, runHref, timeLeft } from '../../parts/runs.js';
 import { IN_PROGRESS, reasonOf, State } from '../../parts/state.js';
@@ -35,7 +35,7 @@ export function Upcoming({ state: { upcoming, complete, pause } }) {
   const coming = upcoming.filter((fire) => ms(fire.time) > now.value - 1000);
   return html`<${Card} title="Next fires" aside="next per job">
     ${coming.length === 0 ? html`<${Empty}>${complete && !upcoming.length ? 'No scheduled fires.' : 'loading…'}<//>` : html`
-      <${Upcoming} fires=${coming} />
+      <${FireMarks} fires=${coming} />
       <ol class="upcoming">
         ${coming.slice(0, SHOWN).map(({ job, time }) => html`<li key=${job}>
           <a href=${href(['jobs', job])}>${job}</a> <span class="muted">${relative(time)}</span></li>`)}
