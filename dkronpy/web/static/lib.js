@@ -1,4 +1,5 @@
 // What every component needs, from one module.
+import { once } from './core/once.js';
 import htm from './vendor/htm.js';
 import { h } from './vendor/preact.js';
 
@@ -8,10 +9,12 @@ export { batch, computed, effect, signal } from './vendor/signals.js';
 
 /**
  * Preact's `h`, with htm's cache of static elements turned off. Preact links each element to the tree that it is shown in,
- * so a cached one would keep every older tree alive.
+ * so a cached one would keep every older tree alive. Buttons and forms act only once.
  */
 function element(type, props, ...children) {
   this[0] = 3; // tells htm that the element has changing parts
+  if (type === 'button' && props?.onClick) props.onClick = once(props.onClick);
+  if (type === 'form' && props?.onSubmit) props.onSubmit = once(props.onSubmit);
   return h(type, props, ...children);
 }
 

@@ -68,3 +68,23 @@ export async function get(path, query, options) {
 export async function post(path, body, options) {
   return (await ask('POST', path, { body, ...options })).json();
 }
+
+/** For how many ms a request without an answer keeps its key. */
+const DOUBT = 120_000;
+const unanswered = new Map();
+
+/** A `post` with an Idempotency-Key. If its answer gets lost and the user tries again, the server carries it out only once. */
+export async function postOnce(path, body) {
+  const request = JSON.stringify([path, body]);
+  const key = unanswered.get(request) ?? crypto.getRandomValues(new Uint32Array(4)).join('-'); // randomUUID needs https
+  unanswered.delete(request);
+  try {
+    return await post(path, body, { headers: { 'Idempotency-Key': key } });
+  } catch (error) {
+    if (!(error.status < 500)) {
+      unanswered.set(request, key);
+      setTimeout(() => unanswered.delete(request), DOUBT);
+    }
+    throw error;
+  }
+}

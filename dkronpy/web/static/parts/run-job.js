@@ -1,5 +1,5 @@
 // Runs a job and leads to the output.
-import { jobPath, post } from '../core/api.js';
+import { jobPath, postOnce } from '../core/api.js';
 import { go } from '../core/router.js';
 import { show } from '../core/time.js';
 import { attempt, toast } from './dialog.js';
@@ -11,7 +11,7 @@ export const startsHere = (job) => job.executor !== 'external' && !job.shadow;
 export function runJob(name, body = {}) {
   return attempt(async () => {
     try {
-      showRun(name, body, await post(jobPath(name, 'run'), body));
+      showRun(name, body, await postOnce(jobPath(name, 'run'), body));
     } catch (error) {
       if (!error.errors?.some(({ field }) => field.startsWith('parameters.'))) throw error;
       go(['jobs', name], { dialog: 'run' });

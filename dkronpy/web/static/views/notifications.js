@@ -99,13 +99,7 @@ function inWords({ jobs = [], tags, metadata, groups = [], owner }) {
 }
 
 function Actions({ name }) {
-  const [busy, setBusy] = useState(false);
-  const test = async () => {
-    setBusy(true);
-    await testChannel(name);
-    setBusy(false);
-  };
-  return html`<button type="button" class="button" aria-label="Test ${name}" disabled=${busy} onClick=${test}><${Icon} name="send" />${busy ? 'Sending…' : 'Test'}</button>
+  return html`<button type="button" class="button" aria-label="Test ${name}" onClick=${() => testChannel(name)}><${Icon} name="send" />Test</button>
     <a class="button" aria-label="Edit ${name}" href=${href(['channel', name])}><${Icon} name="pencil" />Edit</a>`;
 }
 

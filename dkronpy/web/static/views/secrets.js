@@ -55,10 +55,10 @@ function Row({ secret: { name, description, jobs, updated_at: at, updated_by: by
 /** Creates or changes a secret. One without a name is new. */
 function SecretDialog({ secret, onDone, onClose }) {
   const form = useDraft(secret, Boolean(secret.name));
-  const { busy, save } = useSaving(form);
+  const { save } = useSaving(form);
   const submit = (event) => {
     event.preventDefault();
-    save(() => put('secrets', !secret.name, form.draft).then(onDone));
+    return save(() => put('secrets', !secret.name, form.draft).then(onDone));
   };
   const told = /^[^\n]+\n+$/.test(form.draft.value ?? '') ? 'It ends with a line break, which is part of the value.' : secret.name ? 'Leave this empty to keep the stored one.' : 'It is never shown again.';
   return html`<${Dialog} title=${secret.name ? `Change ${secret.name}` : 'New secret'} onClose=${onClose}>
@@ -70,7 +70,7 @@ function SecretDialog({ secret, onDone, onClose }) {
         <${Field} form=${form} field=${{ path: 'description', label: 'Description', kind: 'text', wide: true, empty: '' }} />
       </div>
       <div class="actions"><button type="button" class="button" onClick=${onClose}>Cancel</button>
-        <button type="submit" class="button primary" disabled=${busy}>${secret.name ? 'Save' : 'Create'}</button></div>
+        <button type="submit" class="button primary">${secret.name ? 'Save' : 'Create'}</button></div>
     </form>
   <//>`;
 }

@@ -70,12 +70,12 @@ function Made({ made: { name, token }, onDone }) {
 
 function NewToken({ onDone, onClose }) {
   const form = useDraft(BLANK, false);
-  const { busy, save } = useSaving(form);
+  const { save } = useSaving(form);
   const roles = useLoad((signal) => get('roles', {}, { signal }), []);
   const submit = (event) => {
     event.preventDefault();
     const { expires_in: valid, ...draft } = form.draft;
-    save(() => post('tokens', valid ? { ...draft, expires_in: valid } : draft).then(onDone));
+    return save(() => post('tokens', valid ? { ...draft, expires_in: valid } : draft).then(onDone));
   };
   const { draft, change, faults } = form;
   const turn = (name) => (event) => change('roles', event.target.checked ? [...draft.roles, name] : draft.roles.filter((one) => one !== name));
@@ -93,7 +93,7 @@ function NewToken({ onDone, onClose }) {
         <${Field} form=${form} field=${{ path: 'expires_in', label: 'Valid for', kind: 'choice', choices: VALID }} />
       </div>
       <div class="actions"><button type="button" class="button" onClick=${onClose}>Cancel</button>
-        <button type="submit" class="button primary" disabled=${busy}>Create</button></div>
+        <button type="submit" class="button primary">Create</button></div>
     </form>
   <//>`;
 }

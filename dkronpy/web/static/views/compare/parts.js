@@ -1,5 +1,5 @@
 // What the list of comparisons and the page of one share: their words, their data, and the choice of what is green.
-import { html, useEffect, useRef, useState } from '../../lib.js';
+import { html, useEffect } from '../../lib.js';
 import { get, post } from '../../core/api.js';
 import { useEvents } from '../../core/live.js';
 import { useLoad } from '../../core/load.js';
@@ -69,28 +69,12 @@ export function GreenAfter() {
   return html`<${Choice} name="agreed_for" label="How long a green job has agreed" choices=${AGREED_FOR.map(([value, time]) => [value, wordsOf(time)])} wordsOf=${wordsOf} />`;
 }
 
-/** {busy, start}: `start` runs the action, unless that is still running. */
-export function useSingleAction(action) {
-  const [busy, setBusy] = useState(false);
-  const running = useRef(false); // two clicks can come before the next drawing
-  const start = async () => {
-    if (running.current) return;
-    setBusy((running.current = true));
-    try {
-      await action();
-    } finally {
-      setBusy((running.current = false));
-    }
-  };
-  return { busy, start };
-}
-
 /** A button that has the leader ask the old schedulers at once. */
 export function LookNow({ onDone }) {
-  const { busy, start } = useSingleAction(async () => {
+  const start = async () => {
     const answer = await attempt(() => post('comparisons/refresh'));
     if (answer) toast(answer.lacking ? `Not up to date: ${answer.lacking}.` : 'The old schedulers were asked.', Boolean(answer.lacking));
     onDone();
-  });
-  return html`<button type="button" class="button" title="Ask the old schedulers what they did" aria-disabled=${busy} onClick=${start}>Look now</button>`;
+  };
+  return html`<button type="button" class="button" title="Ask the old schedulers what they did" onClick=${start}>Look now</button>`;
 }

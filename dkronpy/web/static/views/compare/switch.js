@@ -4,7 +4,7 @@ import { ask, jobPath, post } from '../../core/api.js';
 import { show } from '../../core/time.js';
 import { attempt, Dialog, toast } from '../../parts/dialog.js';
 import { each } from '../jobs/bulk.js';
-import { counted, isSwitching, schedulerOf, useSingleAction } from './parts.js';
+import { counted, isSwitching, schedulerOf } from './parts.js';
 
 const TAKE = { word: 'Take', route: 'take', doing: 'Taking' };
 const GIVE_BACK = { word: 'Give back', route: 'give-back', doing: 'Giving back' };
@@ -55,7 +55,7 @@ export function SwitchDialog({ wish: { way, names, fits }, comparisons, onMoves,
   const [sent, setSent] = useState(null);
   const jobs = sent ?? comparisons.filter((one) => names.has(one.job) && fits(one));
   const what = (count) => (names.size === 1 ? [...names][0] : counted(count, 'green job'));
-  const { start } = useSingleAction(async () => {
+  const start = async () => {
     setSent(jobs);
     const moves = new Map();
     const failures = await each(jobs.map(({ job }) => job), async (job) => moves.set(job, await post(jobPath(job, way.route), {})));
@@ -63,7 +63,7 @@ export function SwitchDialog({ wish: { way, names, fits }, comparisons, onMoves,
     if (failures.length) toast(`${counted(failures.length, 'job')} can’t be switched. ${failures[0]}`, true);
     onMoves(moves);
     onClose();
-  });
+  };
   const risky = way === TAKE && jobs.find((one) => one.status !== 'green');
   return html`<${Dialog} title="${way.word} ${what(jobs.length)}" onClose=${onClose}>
     ${jobs.length === 0 && html`<p role="status">That has changed meanwhile: there is nothing to switch.</p>`}
@@ -75,7 +75,7 @@ export function SwitchDialog({ wish: { way, names, fits }, comparisons, onMoves,
     </div>`}
     <div class="actions">
       <button type="button" class="button" autofocus onClick=${onClose}>${sent ? 'Close' : 'Cancel'}</button>
-      <button type="button" class="button ${risky ? 'danger' : 'primary'}" disabled=${Boolean(sent) || jobs.length === 0} onClick=${start}>${way.word}${risky ? ' anyway' : ''}</button>
+      <button type="button" class="button ${risky ? 'danger' : 'primary'}" disabled=${jobs.length === 0} onClick=${start}>${way.word}${risky ? ' anyway' : ''}</button>
     </div>
   <//>`;
 }
@@ -83,12 +83,12 @@ export function SwitchDialog({ wish: { way, names, fits }, comparisons, onMoves,
 /** Calls a switch off. That is only safe until its fires wait: from then on the old scheduler may have been changed. */
 export function CallOff({ comparison, onMoves }) {
   const { job, move } = comparison;
-  const { busy, start } = useSingleAction(() => attempt(async () => {
+  const start = () => attempt(async () => {
     const answer = await ask('DELETE', jobPath(job, 'switch'));
     onMoves(new Map([[job, await answer.json()]]));
-  }, `The switch of ${job} was called off.`));
+  }, `The switch of ${job} was called off.`);
   if (!isSwitching(comparison) || move.fires_wait_since) return null;
-  return html`<button type="button" class="button" disabled=${busy} onClick=${start}>Call off</button>`;
+  return html`<button type="button" class="button" onClick=${start}>Call off</button>`;
 }
 
 /** A comparison after the server's answers to a switch. */

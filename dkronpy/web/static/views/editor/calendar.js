@@ -39,10 +39,10 @@ function Form({ name, calendar: { holiday_days: _, ...calendar } }) {
   const preview = useAnswer('calendar/preview', plain.draft, EXCLUDING, { count: SHOWN });
   const form = withPreview(plain, preview);
   const { draft, faults } = form;
-  const { busy, save } = useSaving(form);
+  const { save } = useSaving(form);
   const submit = (event) => {
     event.preventDefault();
-    save(() => put('calendars', !name, draft).then(() => ['calendars', draft.name]));
+    return save(() => put('calendars', !name, draft).then(() => ['calendars', draft.name]));
   };
   const hours = listAt(draft, 'blackouts').length;
   return html`<form class="editor" onSubmit=${submit} novalidate>
@@ -66,7 +66,7 @@ function Form({ name, calendar: { holiday_days: _, ...calendar } }) {
       <datalist id="countries">${COUNTRIES.map(([code, country]) => html`<option key=${code} value=${code}>${country}</option>`)}</datalist>
     </div>
     <div class="beside stack"><div class="row deciding">
-      <button type="submit" class="button primary" disabled=${busy}>Save</button>
+      <button type="submit" class="button primary">Save</button>
       <a class="button" href=${name ? href(['calendars', name]) : href(['calendars'])}>Cancel</a>
     </div><div><${Card} title="Next excluded" aside=${preview.data?.timezone}><${Next} preview=${preview} /><//></div></div>
   </form>`;

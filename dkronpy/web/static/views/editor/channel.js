@@ -48,7 +48,7 @@ function Form({ name, channel, chosen, others }) {
   const form = { ...useDraft(start, Boolean(name)), names: { channels: others } };
   const { draft } = form;
   const [kind, setKind] = useState(channel.type);
-  const { busy, save } = useSaving(form);
+  const { save } = useSaving(form);
   const notifiers = useLoad((signal) => get('notifiers', {}, { signal }), []).data ?? [];
   const kinds = Object.entries(KINDS).filter(([one, { inputs }]) => inputs[0].type !== 'notifier' || notifiers.length || kind === one);
   const { inputs = [] } = KINDS[kind] ?? {};
@@ -111,8 +111,8 @@ function Form({ name, channel, chosen, others }) {
       <${Completions} names=${form.names} />
     </div>
     <div class="beside stack"><div class="row deciding">
-      <button type="submit" class="button primary" disabled=${busy}>Save</button>
-      <button type="submit" name="test" class="button" disabled=${busy}>Save and test</button>
+      <button type="submit" class="button primary">Save</button>
+      <button type="submit" name="test" class="button">Save and test</button>
       <a class="button" href=${href(['notifications'])}>Cancel</a>
       ${name && html`<span class="grow"></span><button type="button" class="button danger" onClick=${remove}>Delete</button>`}
     </div></div>

@@ -62,12 +62,11 @@ function Form({ name, before, tag, origin, start }) {
   const changes = differences(name ? before : {}, draft);
   const submit = (event) => {
     event.preventDefault();
-    if (name) setAsking(true);
-    else store();
+    return name ? setAsking(true) : store();
   };
   const store = () => {
     setAsking(false);
-    save(async () => {
+    return save(async () => {
       const response = name
         ? await ask('PUT', jobPath(name), { body: draft, query: origin ? { take: 'true' } : {}, headers: { 'If-Match': tag } })
         : await ask('POST', 'jobs', { body: draft, headers: { 'If-None-Match': '*' } });

@@ -32,10 +32,10 @@ export function RoleEditor({ name }) {
 function Form({ name, role: { built_in: _, updated_at: __, updated_by: ___, ...role } }) {
   const form = useDraft(role, Boolean(name));
   const { draft } = form;
-  const { busy, save } = useSaving(form);
+  const { save } = useSaving(form);
   const submit = (event) => {
     event.preventDefault();
-    save(() => put('roles', !name, draft).then(() => ['access', 'roles']));
+    return save(() => put('roles', !name, draft).then(() => ['access', 'roles']));
   };
   const remove = async () => {
     if (!(await confirm('Delete the role', `Delete ${name}? Who has it loses what it allows.`, { action: 'Delete', danger: true }))) return;
@@ -78,7 +78,7 @@ function Form({ name, role: { built_in: _, updated_at: __, updated_by: ___, ...r
       <//>
     </div>
     <div class="beside stack"><div class="row deciding">
-      <button type="submit" class="button primary" disabled=${busy}>Save</button>
+      <button type="submit" class="button primary">Save</button>
       <a class="button" href=${href(['access', 'roles'])}>Cancel</a>
       ${name && html`<span class="grow"></span><button type="button" class="button danger" onClick=${remove}>Delete</button>`}
     </div><div><${Card} title="In words"><p class="in-words" role="status">${inWords(draft)}</p><//></div></div>

@@ -19,11 +19,11 @@ const CONDITIONS = [
 export function SilenceEditor({ recurs }) {
   const night = daily('02:00', '04:00');
   const form = useDraft(recurs ? { windows: [night] } : { for: '2h' }, false);
-  const { busy, save } = useSaving(form);
+  const { save } = useSaving(form);
   const what = recurs ? 'maintenance window' : 'silence';
   const submit = (event) => {
     event.preventDefault();
-    save(async () => {
+    return save(async () => {
       await post('silences', form.draft);
       toast(`Saved the ${what}.`);
       return ['notifications'];
@@ -44,7 +44,7 @@ export function SilenceEditor({ recurs }) {
         <${Completions} names=${form.names} />
       </div>
       <div class="beside stack"><div class="row deciding">
-        <button type="submit" class="button primary" disabled=${busy}>Save</button>
+        <button type="submit" class="button primary">Save</button>
         <a class="button" href=${href(['notifications'])}>Cancel</a>
       </div></div>
     </form>`;

@@ -1,6 +1,6 @@
 // The dialog that runs a job, now or later, with parameters, an environment and a reason.
 import { html, useState } from '../../lib.js';
-import { jobPath, post } from '../../core/api.js';
+import { jobPath, postOnce } from '../../core/api.js';
 import { TYPES } from '../../core/parameters.js';
 import { relative, show } from '../../core/time.js';
 import { Dialog } from '../../parts/dialog.js';
@@ -13,7 +13,6 @@ export function RunDialog({ job, onClose, onDone }) {
   const [why, setWhy] = useState('');
   const [given, setGiven] = useState({});
   const [errors, setErrors] = useState([]);
-  const [busy, setBusy] = useState(false);
   const said = (...fields) => errors.filter(({ field }) => fields.some((one) => field === one || field.startsWith(`${one}.`)));
   const named = job.parameters.flatMap(({ name }) => [`parameters.${name}`, `env.${name}`]);
   const claimed = new Set([...said('at'), ...said(...named), ...said('env')]);
@@ -31,12 +30,10 @@ export function RunDialog({ job, onClose, onDone }) {
     if (Object.keys(given).length) asked.parameters = given;
     if (at) asked.at = new Date(at).toISOString();
     if (why) asked.description = why;
-    setBusy(true);
     let answer;
     try {
-      answer = await post(jobPath(job.name, 'run'), asked);
+      answer = await postOnce(jobPath(job.name, 'run'), asked);
     } catch (fault) {
-      setBusy(false);
       return setErrors(fault.errors?.length ? fault.errors : [{ field: '', message: fault.message }]);
     }
     onClose();
@@ -56,7 +53,7 @@ export function RunDialog({ job, onClose, onDone }) {
         ${(shared) => html`<input ...${shared} value=${why} onInput=${(event) => setWhy(event.target.value)} />`}<//>
       <div class="actions">
         <button type="button" class="button" onClick=${onClose}>Cancel</button>
-        <button type="submit" class="button primary" disabled=${busy}>Run</button>
+        <button type="submit" class="button primary">Run</button>
       </div>
     </form>
   <//>`;

@@ -1,7 +1,7 @@
 // Actions on several jobs at once.
-import { html, useState } from '../../lib.js';
+import { html } from '../../lib.js';
 import { may } from '../../core/access.js';
-import { ask, jobPath } from '../../core/api.js';
+import { ask, jobPath, postOnce } from '../../core/api.js';
 import { confirm, toast } from '../../parts/dialog.js';
 import { Icon } from '../../parts/icons.js';
 import { endRuns, setDisabled } from '../../parts/job-actions.js';
@@ -10,7 +10,7 @@ import { askToSilence } from '../../parts/silence-dialog.js';
 const AT_ONCE = 6;
 /** `need`: what the user must be allowed to do. */
 const ACTIONS = [
-  { word: 'Run', need: 'run', past: 'started', icon: 'play', act: (name) => ask('POST', jobPath(name, 'run')) },
+  { word: 'Run', need: 'run', past: 'started', icon: 'play', act: (name) => postOnce(jobPath(name, 'run')) },
   { word: 'Enable', need: 'edit', past: 'enabled', icon: 'check', act: (name) => setDisabled(name, false) },
   { word: 'Disable', need: 'edit', past: 'disabled', icon: 'power', act: (name) => setDisabled(name, true) },
   { word: 'End', need: 'run', past: 'ended', icon: 'stop', act: endRuns },
@@ -18,22 +18,19 @@ const ACTIONS = [
 ];
 
 export function Bulk({ names, done }) {
-  const [busy, setBusy] = useState(false);
   const all = names.length === 1 ? '1 job' : `${names.length} jobs`;
   const perform = async ({ word, past, danger, act }) => {
     const text = `${word} ${names.length > 5 ? all : names.join(', ')}?`;
     if (!(await confirm(`${word} ${all}`, text, { action: word, danger }))) return;
-    setBusy(true);
     const failures = await each(names, act);
-    setBusy(false);
     if (failures.length) toast(`${names.length - failures.length} ${past}; ${failures.length} failed: ${failures[0]}`, true);
     else toast(`${all} ${past}.`);
     done();
   };
   return html`<div class="bulk" role="group" aria-label="Selected jobs">
     <span class="grow">${all} selected</span>
-    ${may('run') && html`<button type="button" class="button" disabled=${busy} onClick=${() => askToSilence({ kind: 'jobs', names })}><${Icon} name="bell-off" />Silence</button>`}
-    ${ACTIONS.filter(({ need }) => may(need)).map((action) => html`<button key=${action.word} type="button" class="button ${action.danger ? 'danger' : ''}" disabled=${busy}
+    ${may('run') && html`<button type="button" class="button" onClick=${() => askToSilence({ kind: 'jobs', names })}><${Icon} name="bell-off" />Silence</button>`}
+    ${ACTIONS.filter(({ need }) => may(need)).map((action) => html`<button key=${action.word} type="button" class="button ${action.danger ? 'danger' : ''}"
       onClick=${() => perform(action)}><${Icon} name=${action.icon} />${action.word}</button>`)}
   </div>`;
 }
