@@ -2286,6 +2286,7 @@ paths:
         - {$ref: "#/components/parameters/TriggerType"}
         - {$ref: "#/components/parameters/Late"}
         - {$ref: "#/components/parameters/OutputText"}
+        - {$ref: "#/components/parameters/IgnoreCase"}
         - {$ref: "#/components/parameters/JobTags"}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
         - {name: cursor, in: query, description: "The `X-Next-Cursor` of the page before.", schema: {type: string}}
@@ -2675,6 +2676,7 @@ paths:
         - {$ref: "#/components/parameters/TriggerType"}
         - {$ref: "#/components/parameters/Late"}
         - {$ref: "#/components/parameters/OutputText"}
+        - {$ref: "#/components/parameters/IgnoreCase"}
         - {$ref: "#/components/parameters/JobTags"}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
         - {name: cursor, in: query, description: "The `X-Next-Cursor` of the page before.", schema: {type: string}}
@@ -3719,8 +3721,14 @@ components:
     OutputText:
       name: output
       in: query
-      description: A text that the stored output contains. Case matters. Only output that the caller may see is searched.
+      description: A text that the stored output contains. Case matters, unless you add `ignore_case`. Only output that the caller may see is searched.
       schema: {type: string}
+    IgnoreCase:
+      name: ignore_case
+      in: query
+      description: Find `output` in upper and lower case, in any alphabet.
+      allowEmptyValue: true
+      schema: {$ref: "#/components/schemas/Switch"}
     JobTags:
       name: tags
       in: query

@@ -300,10 +300,12 @@ def _criteria(request: web.Request) -> Criteria:
     codes = [text for text in request.query.get("exit_code", "").split(",") if text]
     if not all(text.isascii() and text.removeprefix("-").isdigit() and len(text) < 10 for text in codes):
         raise invalid(("exit_code", "must be a whole number, or several separated by commas"))
+    wanted = request.query.get("output", "")
     return Criteria(
         exit_codes=frozenset(map(int, codes)),
         triggers=frozenset(text for text in request.query.get("trigger", "").split(",") if text),
-        text=request.query.get("output", ""),
+        text=wanted,
+        ignore_case=present(request, "ignore_case") and bool(wanted),
         late=duration(request, "late"),
     )
 

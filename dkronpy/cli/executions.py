@@ -74,7 +74,8 @@ def add_commands(commands: Subcommands) -> None:
     listing.add_argument(
         "--late", metavar="DURATION", help="only scheduled runs that started at least this long after they were due: 5m"
     )
-    listing.add_argument("--text", metavar="TEXT", help="only if the output contains this text")
+    listing.add_argument("--text", metavar="TEXT", help="only if the output contains this text, in the same case")
+    listing.add_argument("--ignore-case", action="store_true", help="find --text in upper and lower case")
     add_pairs(listing, "--tag", "only of jobs with this tag")
     listing.add_argument("--limit", metavar="N", type=count, default=100, help="how many; 0 means all (default: 100)")
 
@@ -167,6 +168,7 @@ def list_executions(context: Context, arguments: Namespace) -> Exit:
         **{name: getattr(arguments, name) for name in _FILTERS},
         **{f"tags[{key}]": value for key, value in arguments.tag},
         "output": arguments.text,
+        "ignore_case": "true" if arguments.ignore_case else None,
     }
     query = {name: str(value) for name, value in wanted.items() if value is not None}
     page = 100

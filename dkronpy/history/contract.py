@@ -12,6 +12,7 @@ from typing import Annotated, Final
 
 import msgspec
 
+from dkronpy.history.text import Needle
 from dkronpy.model.activity import AuditEntry
 from dkronpy.model.execution import Execution, OutputChunk, State
 from dkronpy.model.figures import JobFigures
@@ -262,7 +263,7 @@ class History(ABC):
     async def query(self, query: Query, *, limit: int = 100, cursor: str | None = None) -> Slice:
         """Return the first `limit` matching executions after `cursor`. Raises ValueError for an invalid cursor."""
 
-    async def suspects(self, query: Query, text: bytes, *, cursor: str | None = None) -> Slice:
+    async def suspects(self, query: Query, text: Needle, *, cursor: str | None = None) -> Slice:
         """Examine as many of the next executions as is quick. Return those whose stored output contains `text`, and
         perhaps others. The cursor continues after the last one examined. Raises ValueError for an invalid cursor."""
         del text

@@ -42,6 +42,7 @@ from dkronpy.history.output import MOST, read_output, read_tails
 from dkronpy.history.pruning import Pruner
 from dkronpy.history.rules import counted, newest_first, span_of
 from dkronpy.history.tables import Indexed, T
+from dkronpy.history.text import Needle
 from dkronpy.model.execution import Execution, OutputChunk
 from dkronpy.tasks import uncancelled
 
@@ -232,7 +233,7 @@ class DatabaseHistory(History):
         more = len(executions) > limit
         return Slice(tuple(executions[:limit]), encode_cursor(executions[limit - 1]) if more else None)
 
-    async def suspects(self, query: Query, text: bytes, *, cursor: str | None = None) -> Slice:
+    async def suspects(self, query: Query, text: Needle, *, cursor: str | None = None) -> Slice:
         after = None if cursor is None else decode_cursor(cursor)
         suspects, last = await self._read(lambda tables: tables.suspects(query, text, after))
         return Slice(tuple(suspects), None if last is None else encode_position(last))

@@ -13,6 +13,7 @@ import msgspec
 
 from dkronpy.history.contract import LOOKED_AT, History, Query, Slice, StoredOutput, encode_cursor
 from dkronpy.history.rules import deleted
+from dkronpy.history.text import Needle
 from dkronpy.model.execution import Execution
 
 PATIENCE: Final = 0.6
@@ -33,7 +34,8 @@ class Criteria(msgspec.Struct, frozen=True):
     triggers: frozenset[str] = frozenset()
     """Types of triggers (`Execution.trigger_type`) or their kinds (`Trigger`)."""
     text: str = ""
-    """Text that the stored output contains, with the same case."""
+    """Text that the stored output contains."""
+    ignore_case: bool = False
     late: int | None = None
     """For first attempts of scheduled runs: they started at least this long (ns) after they were due."""
     deleted: Mapping[str, int] = _NOTHING
@@ -47,6 +49,10 @@ class Criteria(msgspec.Struct, frozen=True):
             and (self.late is None or ((delay := execution.start_delay) is not None and delay >= self.late))
             and ((until := self.deleted.get(execution.job)) is None or not deleted(execution, until))
         )
+
+    @property
+    def needle(self) -> Needle:
+        return Needle.of(self.text, any_case=self.ignore_case)
 
     def __bool__(self) -> bool:
         return self != EVERYTHING
@@ -72,7 +78,7 @@ async def search(
     matches: list[Execution] = []
     while True:
         if criteria.text:
-            page = await history.suspects(query, criteria.text.encode(), cursor=cursor)
+            page = await history.suspects(query, criteria.needle, cursor=cursor)
         else:
             page = await history.query(query, limit=LOOKED_AT, cursor=cursor)
         examined = 0
@@ -111,30 +117,32 @@ async def _batches(
         batch = executions[start:stop]
         matching = [execution for execution in batch if criteria.match(execution)]
         if criteria.text:
-            matching = await _containing(history, matching, criteria.text.encode())
+            matching = await _containing(history, matching, criteria.needle)
         yield batch, matching
         start = stop
 
 
-async def _containing(history: History, executions: Sequence[Execution], text: bytes) -> list[Execution]:
+async def _containing(history: History, executions: Sequence[Execution], text: Needle) -> list[Execution]:
     """Return the executions whose stored output contains `text`."""
     keys = [e.key for e in executions if e.state.ran and (e.output_size or not e.state.final)]
     ends = await history.outputs(keys, tail=_PIECE) if keys else {}
     return [
-        e for e in executions if (end := ends.get(e.key)) and (text in end.data or await _before(history, e, end, text))
+        e
+        for e in executions
+        if (end := ends.get(e.key)) and (text.is_in(end.data) or await _before(history, e, end, text))
     ]
 
 
-async def _before(history: History, execution: Execution, end: StoredOutput, text: bytes) -> bool:
+async def _before(history: History, execution: Execution, end: StoredOutput, text: Needle) -> bool:
     """Whether `text` begins in the stored output before its `end`. Reads a part at a time."""
     place, seen = 0, b""
-    while place < end.start + len(text) - 1:
+    while place < end.start + text.longest - 1:
         part = await history.output(*execution.key, offset=place, limit=_BYTES)
         if not part.data or part.start >= end.start:
             return False
         seen = (seen if part.start == place else b"") + part.data
-        if text in seen:
+        if text.is_in(seen):
             return True
         place = part.start + len(part.data)
-        seen = seen[-len(text) :]
+        seen = seen[-text.longest :]
     return False

@@ -9,6 +9,7 @@ from typing import Any, NamedTuple, TypeVar
 
 from dkronpy.history.contract import LOOKED_AT, AuditLog, DayCount, Position, Query
 from dkronpy.history.rules import LOWEST
+from dkronpy.history.text import Needle
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.figures import JobFigures
 
@@ -75,7 +76,7 @@ class Tables(ABC):
         """Return the first `limit` executions that match and come after a position."""
 
     async def suspects(
-        self, query: Query, text: bytes, after: Position | None
+        self, query: Query, text: Needle, after: Position | None
     ) -> tuple[list[Execution], Position | None]:
         """Return those of the next executions whose output may contain `text`, in order, and the position of the last
         one examined (None at the end)."""

@@ -48,6 +48,11 @@ class MysqlConnection(RowByRowConnection):
     on_conflict = "ON DUPLICATE KEY UPDATE"
     new_value = "VALUES({column})"
     contains = "locate(:text, data) > 0"
+    # Any bytes are valid in latin1.
+    contains_any_case = (
+        "locate(CAST(lower(CONVERT(CAST(:text AS BINARY) USING latin1)) AS BINARY), "
+        "CAST(lower(CONVERT(data USING latin1)) AS BINARY)) > 0"
+    )
     appended = "concat(data, :data)"
     placeholder = "%s"
 

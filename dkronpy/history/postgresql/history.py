@@ -37,6 +37,9 @@ class PostgresConnection(SqlConnection):
     """Takes any number of rows as one array for each column."""
 
     contains = "position(CAST(:text AS bytea) IN data) > 0"
+    contains_any_case = (
+        "strpos(lower(encode(data, 'escape') COLLATE \"C\"), encode(CAST(:text AS bytea), 'escape')) > 0"
+    )
 
     def __init__(self, connection: Connection) -> None:
         self._connection = connection

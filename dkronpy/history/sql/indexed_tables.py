@@ -17,6 +17,7 @@ from dkronpy.history.rules import HIGHEST, LOWEST, RAN
 from dkronpy.history.sql.statements import Columns, possible_spans, word_parts, words_of
 from dkronpy.history.sql.tables import SqlTables, by_output
 from dkronpy.history.tables import Indexed
+from dkronpy.history.text import Needle
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -48,11 +49,12 @@ class IndexedTables(SqlTables):
         super().__init__(sql)
         self.indexed = indexed
 
-    async def spans(self, text: bytes, since: int, until: int) -> tuple[list[Span], int | None]:
+    async def spans(self, text: Needle, since: int, until: int) -> tuple[list[Span], int | None]:
         if not self.indexed:
             return await super().spans(text, since, until)
-        parts = word_parts(text)[:_CONDITIONS]
-        contains = " AND ".join(self.in_words.replace(":text", f":part{n}") for n in range(len(parts)))
+        parts = word_parts(self._sql.searchable(text))[:_CONDITIONS]
+        condition = self._sql.contains_any_case if text.any_case else self.in_words
+        contains = " AND ".join(condition.replace(":text", f":part{n}") for n in range(len(parts)))
         rows = await self._sql.fetch(
             f"SELECT upto, CASE WHEN data IS NULL OR length(data) = 0 OR ({contains}) THEN 1 ELSE 0 END "
             "FROM output_words WHERE upto <= coalesce((SELECT min(upto) FROM output_words WHERE upto >= :until), "

@@ -12,6 +12,7 @@ import msgspec
 
 from dkronpy.history.contract import AuditLog, AuditQuery, Found
 from dkronpy.history.rules import ENDED, bounds, parts_of
+from dkronpy.history.text import Needle
 from dkronpy.model.activity import Action, AuditEntry
 from dkronpy.model.execution import State
 
@@ -41,6 +42,8 @@ class SqlConnection(ABC):
     """In an upsert, the value that was to be inserted."""
     contains: ClassVar[str]
     """The condition that the column `data` contains the bytes `:text`."""
+    contains_any_case: ClassVar[str]
+    """The same for a `:text` in lower case, whatever the case of `data`."""
     appended: ClassVar = "data || :data"
     """The bytes of the column `data` followed by `:data`."""
 
@@ -48,6 +51,10 @@ class SqlConnection(ABC):
         """Return what to add to a table's name to force the use of `index` (None: the primary key)."""
         del index
         return ""
+
+    def searchable(self, text: Needle) -> bytes:
+        """Return as much of a text as the database can search for."""
+        return text.clue
 
     @abstractmethod
     async def fetch(self, statement: str, /, **parameters: Any) -> Rows:

@@ -11,6 +11,7 @@ from dkronpy.history.contract import DayCount, Position
 from dkronpy.history.rules import ENDED, IDLE, bounds, ended, newest_first
 from dkronpy.history.sql.statements import POSITION, Columns, SqlAuditLog, count_statement, page_statements
 from dkronpy.history.tables import DayChange, Extent, Key, Piece, Tables
+from dkronpy.history.text import Needle
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.figures import JobFigures
 from dkronpy.model.units import DAY
@@ -150,7 +151,7 @@ class SqlTables(Tables):
         return found
 
     async def suspects(
-        self, query: Query, text: bytes, after: Position | None
+        self, query: Query, text: Needle, after: Position | None
     ) -> tuple[list[Execution], Position | None]:
         """Search in the database, because most outputs are one small piece. Longer outputs are always returned: the
         caller joins their pieces and searches them."""
@@ -181,17 +182,18 @@ class SqlTables(Tables):
         page = await self.page(query, _below(until + 1), 1)
         return _below(page[0].group + 1) if page else None
 
-    async def spans(self, text: bytes, since: int, until: int) -> tuple[list[Span], int | None]:
+    async def spans(self, text: Needle, since: int, until: int) -> tuple[list[Span], int | None]:
         """Return spans of groups in [since, until], newest first. They hold every run whose output may contain `text`,
         or only those above the second value, if that is not None."""
         del text
         return [(since, until)], None
 
     async def _examine(
-        self, page: str, parameters: Parameters, text: bytes, limit: int
+        self, page: str, parameters: Parameters, text: Needle, limit: int
     ) -> tuple[list[Execution], int, Position | None]:
         """Return the executions on a page whose output may contain `text`, how many the page has, and its last one."""
-        suspicious = f"start > 0 OR length(data) > {_SMALL} OR {self._sql.contains}"
+        contains = self._sql.contains_any_case if text.any_case else self._sql.contains
+        suspicious = f"start > 0 OR length(data) > {_SMALL} OR {contains}"
         rows = await self._sql.fetch(
             f"WITH seen AS ({page}) SELECT 0 AS examined, seen.grp, seen.attempt, seen.node, seen.job, record "
             f"FROM seen {self._sql.join} execution ON {same_key('execution', 'seen')} WHERE "
@@ -201,7 +203,7 @@ class SqlTables(Tables):
             "(SELECT * FROM seen ORDER BY grp, attempt, node DESC, job DESC LIMIT 1) AS ending",
             **parameters,
             limit=limit,
-            text=text,
+            text=self._sql.searchable(text),
         )
         examined = sorted((_decode(row[5]) for row in rows if not row[0]), key=newest_first)
         for count, group, attempt, node, job, _ in rows:

@@ -13,6 +13,7 @@ from dkronpy.history.sql.indexed_tables import IndexedTables
 from dkronpy.history.sql.statements import Columns, Parameters, RowByRowConnection, Rows
 from dkronpy.history.sqlite.database import Database
 from dkronpy.history.sqlite.schema import KNOWN_WRITER
+from dkronpy.history.text import Needle
 
 if TYPE_CHECKING:
     import sqlite3
@@ -32,6 +33,7 @@ class SqliteConnection(RowByRowConnection):
     join = "CROSS JOIN"
     merges_ranges = True
     contains = "instr(data, :text) > 0"
+    contains_any_case = "contains_any_case(data, :text)"
     appended = "CAST(data || :data AS BLOB)"
 
     def __init__(self, connection: sqlite3.Connection) -> None:
@@ -39,6 +41,9 @@ class SqliteConnection(RowByRowConnection):
 
     def hint(self, index: str | None) -> str:
         return " NOT INDEXED" if index is None else f" INDEXED BY {index}"
+
+    def searchable(self, text: Needle) -> bytes:
+        return text.data
 
     async def fetch(self, statement: str, /, **parameters: Any) -> Rows:
         return self._connection.execute(statement, parameters).fetchall()

@@ -63,6 +63,15 @@ async def test_search_criteria(history: History) -> None:
     assert await groups(history, failed, text="line 1") == [n for n in range(20, 9, -1) if n % 3 and n != 20]
 
 
+async def test_search_in_any_case(history: History) -> None:
+    texts = ["Disk FULL", "ÜBER C:\\Temp", "ОШИБКА", "ΟΔΟΣ", "磁盘 Full", "x" * 300_000 + "ÉCHEC" + "y" * 20]
+    outputs = [b"\xff\0" + text.encode() for text in texts]
+    runs = [ran("a", T0 + n, output_size=len(output)) for n, output in enumerate(outputs)]
+    await history.write(runs, [piece(run, 0, output) for run, output in zip(runs, outputs, strict=True)])
+    wanted = {"fuLL": [4, 0], "über c:\\temp": [1], "Ошибка": [2], "οδος": [3], "磁盘 f": [4], "échec": [5], "uber": []}
+    assert {text: await groups(history, text=text, ignore_case=True) for text in wanted} == wanted
+
+
 async def test_finds_text_that_spans_chunks(history: History) -> None:
     run, other = ran("a", T0, output_size=20_004), ran("a", T0 + SECOND, output_size=3)
     await history.write([run, other], [piece(run, 0, b"x" * 9_998), piece(run, 9_998, b"needle" + b"y" * 10_000)])

@@ -17,6 +17,7 @@ from dkronpy.history.recording import write_executions
 from dkronpy.history.search import Criteria, filtered, search
 from dkronpy.history.sql.tables import SqlTables
 from dkronpy.history.sqlite.history import SqliteConnection, SqliteHistory, _result
+from dkronpy.history.text import Needle
 from dkronpy.model.execution import State
 from tests.integration.history.conftest import HISTORIES, T0, InPostgres, making, piece, ran, sqlite
 
@@ -56,21 +57,23 @@ async def index(history: History) -> None:
         pass
 
 
-async def found(history: History, query: Query, text: str, limit: int) -> list[Execution]:
+async def found(history: History, query: Query, text: str, limit: int, *, ignore_case: bool = False) -> list[Execution]:
     """Return what a search finds over all pages. Only the first has no cursor, and so uses no index."""
     executions: list[Execution] = []
     cursor = None
     while True:
-        page = await search(history, query, Criteria(text=text), limit=limit, cursor=cursor)
+        page = await search(history, query, Criteria(text=text, ignore_case=ignore_case), limit=limit, cursor=cursor)
         executions += page.executions
         cursor = page.cursor
         if cursor is None:
             return executions
 
 
-async def expected(history: History, query: Query, text: str) -> list[Execution]:
+async def expected(history: History, query: Query, text: str, *, ignore_case: bool = False) -> list[Execution]:
     """Return the executions that match, checked one by one."""
-    return await filtered(history, (await history.query(query, limit=10_000)).executions, Criteria(text=text))
+    return await filtered(
+        history, (await history.query(query, limit=10_000)).executions, Criteria(text=text, ignore_case=ignore_case)
+    )
 
 
 def some_output(rng: random.Random) -> bytes:
@@ -122,6 +125,9 @@ async def test_finds_what_a_plain_search_finds(history: History, seed: int) -> N
             )
             for wanted, text in product((Query(), query), (part_of(rng, chunk.data), "Error")):
                 assert await found(history, wanted, text, 3) == await expected(history, wanted, text), (step, text)
+            other = part_of(rng, chunk.data).swapcase()
+            matches = await found(history, query, other, 3, ignore_case=True)
+            assert matches == await expected(history, query, other, ignore_case=True), (step, other)
 
 
 async def test_cursors_tell_nothing_of_the_runs_of_other_jobs(history: History) -> None:
@@ -134,7 +140,7 @@ async def test_cursors_tell_nothing_of_the_runs_of_other_jobs(history: History) 
         cursor, places = None, []
         while cursor is not None or not places:
             page = await history.suspects(
-                query, b" 104", cursor=cursor or encode_position(Position(T0 + 400, 1, "", ""))
+                query, Needle(b" 104"), cursor=cursor or encode_position(Position(T0 + 400, 1, "", ""))
             )
             cursor = page.cursor
             places.append(cursor and decode_cursor(cursor).group - T0)

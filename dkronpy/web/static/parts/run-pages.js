@@ -21,7 +21,7 @@ export function RunPages({ path, query, beat, withJob = false, zone = '' }) {
   }, [beat]);
   return html`${page.error && html`<${Failure} error=${page.error} />`}
     ${page.data && html`<${Card} flush title="">
-      ${page.data.runs.length ? html`<${RunsTable} runs=${page.data.runs} withJob=${withJob} withDelay=${Boolean(query.late)} zone=${zone} />` : html`<${Empty}>${page.data.next ? 'No match on this page; older ones may match.' : 'No matching runs.'}<//>`}
+      ${page.data.runs.length ? html`<${RunsTable} runs=${page.data.runs} withJob=${withJob} withDelay=${Boolean(query.late)} find=${query.output} zone=${zone} />` : html`<${Empty}>${page.data.next ? 'No match on this page; older ones may match.' : 'No matching runs.'}<//>`}
       ${(cursors.length > 0 || page.data.next) && html`<nav class="pager" aria-label="Pages"><span class="grow"></span>
         <button type="button" class="button" disabled=${!cursors.length} onClick=${() => setCursors(cursors.slice(0, -1))}>Newer</button>
         <button type="button" class="button" disabled=${!page.data.next} onClick=${() => setCursors([...cursors, page.data.next])}>Older</button>

@@ -12,22 +12,22 @@ function grouped(runs) {
   return [...groups];
 }
 
-/** `withJob`: show the job's name; `withDelay`: show how late runs started; `zone`: the job's time zone. */
-export function RunsTable({ runs, withJob = false, withDelay = false, zone = '' }) {
+/** `withJob`: show the job's name; `withDelay`: show how late runs started; `zone`: the job's time zone; `find`: what to search for in a run that is opened. */
+export function RunsTable({ runs, withJob = false, withDelay = false, zone = '', find = '' }) {
   const titles = ['State', withJob && 'Job', 'Due', withDelay && 'Start delay', 'Duration', 'Node', 'Last line of output, or the reason'].filter(Boolean);
   return html`<div class="scroll"><table class="table as-cards runs">
     <thead><tr>${titles.map((title) => html`<th key=${title} scope="col" class=${['Start delay', 'Duration'].includes(title) ? 'number' : ''}>${title}</th>`)}</tr></thead>
-    ${grouped(runs).map(([key, group]) => html`<tbody key=${key}>${group.map((run) => html`<${Row} key=${run.id} run=${run} last=${group[0]} withJob=${withJob} withDelay=${withDelay} zone=${zone} />`)}</tbody>`)}
+    ${grouped(runs).map(([key, group]) => html`<tbody key=${key}>${group.map((run) => html`<${Row} key=${run.id} run=${run} last=${group[0]} withJob=${withJob} withDelay=${withDelay} zone=${zone} find=${find} />`)}</tbody>`)}
   </table></div>`;
 }
 
 /** `last`: the last attempt of the run, which comes first. */
-function Row({ run, last, withJob, withDelay, zone }) {
+function Row({ run, last, withJob, withDelay, zone, find }) {
   const again = run !== last;
   return html`<tr class=${again ? 'again' : ''}>
     <td><${State} run=${run} retried=${run.attempt > 0 && run.attempt < last.attempt} /></td>
     ${withJob && html`<td class="first">${!again && html`<a class="name" href=${href(['jobs', run.job_name])}>${run.job_name}</a>`}</td>`}
-    <td class="nowrap due"><a class="opens" href=${runHref(run)} title=${relative(run.fire_time ?? run.decided_at)}>${again ? `attempt ${run.attempt}` : dueOf(run, zone)}</a>
+    <td class="nowrap due"><a class="opens" href=${runHref(run, { find })} title=${relative(run.fire_time ?? run.decided_at)}>${again ? `attempt ${run.attempt}` : dueOf(run, zone)}</a>
       ${!again && run.trigger !== 'schedule' && html` <span class="pill">${TRIGGERS[run.trigger] ?? run.trigger}</span>`}
       ${!again && run.attempt > 1 && html` <span class="muted small">attempt ${run.attempt}</span>`}</td>
     ${withDelay && html`<td class="nowrap number">${startDelay(run)}</td>`}

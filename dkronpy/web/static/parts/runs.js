@@ -30,7 +30,7 @@ export function RunList({ runs, empty, withJob = true, zone = '', label, current
 export const runOf = (run) => `${run.job_name} ${run.id.split('-')[0]}`;
 
 /** The address of an execution's page. */
-export const runHref = (run) => href(['jobs', run.job_name, 'executions', run.id]);
+export const runHref = (run, query) => href(['jobs', run.job_name, 'executions', run.id], query);
 
 /** When a run was due, or was triggered. */
 export const dueOf = (run, zone) => show(run.fire_time ?? run.decided_at, 'full', zone || zoneOfJob(run.job_name));

@@ -25,10 +25,10 @@ export function Runs() {
   return html`<${Heading} title="Runs" />
     <div class="filters" role="search">
       <${PeriodFilter} /><${StateFilter} />
-      <${TextFilter} name="job" label="Job" hint="exact name" />${may('output') && html`<${TextFilter} name="output" label="Output contains" hint="exact text" />`}
+      <${TextFilter} name="job" label="Job" hint="exact name" />${may('output') && html`<${TextFilter} name="output" label="Output contains" hint="in upper or lower case" />`}
       ${more ? html`<${DelayFilter} /><${TriggerFilter} />
         <${TextFilter} name="node" label="Node" hint="exact name" /><${TextFilter} name="exit_code" label="Exit code" hint="separate several with commas" />`
         : html`<button type="button" class="link" onClick=${() => setMore(true)}>More filters</button>`}
     </div>
-    ${!hours && html`<${RunPages} path="executions" query=${{ status, job, node, time: period(), trigger, late, output, exit_code: code }} beat=${beat} withJob />`}`;
+    ${!hours && html`<${RunPages} path="executions" query=${{ status, job, node, time: period(), trigger, late, output, ignore_case: output && 'true', exit_code: code }} beat=${beat} withJob />`}`;
 }
