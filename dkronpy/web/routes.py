@@ -6,7 +6,7 @@ import gzip
 import hashlib
 import posixpath
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path, PurePosixPath
@@ -40,9 +40,12 @@ _TYPES: Final = {
     ".svg": "image/svg+xml",
 }
 """The media type of each suffix that is served. Other files, such as licences, are not."""
-_FIRST_STYLES: Final = ("css/base.css", "css/shell.css", "css/parts.css")
-"""All style sheets are served as one: these in this order, then the others by name."""
+_FRAME_STYLES: Final = ("css/base.css", "css/shell.css")
+"""The style sheets of the frame that the page shows while it loads. They are served as one."""
+_FIRST_STYLES: Final = ("css/parts.css",)
+"""All other style sheets are served as one, too: these first, then the rest by name."""
 _IMPORT: Final = re.compile(rb"""\bfrom\s*["'](\.[^"']+)["']""")
+_LATER_IMPORT: Final = re.compile(rb"""\bimport\(["'](\.[^"']+)["']\)""")
 
 
 @dataclass(frozen=True)
@@ -72,14 +75,18 @@ class StaticFiles:
             if path.suffix in _TYPES and path.is_file()
         }
         page = bodies.pop("index.html")
+        frame = b"".join(bodies.pop(path) for path in _FRAME_STYLES)
         styles = dict.fromkeys([*_FIRST_STYLES, *(path for path in bodies if path.endswith(".css"))])
         bodies["styles.css"] = b"".join(bodies.pop(path) for path in styles)
+        bodies["frame.css"] = frame
+        first = _needed(bodies, "main.js")
+        bodies |= _flattened(bodies, first)
         digest = hashlib.sha256(page)
         for path, body in bodies.items():
             digest.update(f"{path}\0{len(body)}\0".encode() + body)
         self.folder: Final = digest.hexdigest()[:16]
         self._files: Final = {path: _file(path, body) for path, body in bodies.items()}
-        links = "\n".join(f'<link rel="modulepreload" href="{self.folder}/{path}">' for path in _imported(bodies))
+        links = "\n".join(f'<link rel="modulepreload" href="{self.folder}/{path}">' for path in first)
         self.page: Final = _file(
             "index.html", page.replace(b"{{folder}}", self.folder.encode()).replace(b"{{modules}}", links.encode())
         )
@@ -89,14 +96,31 @@ class StaticFiles:
         return self._files.get(path)
 
 
-def _imported(bodies: Mapping[str, bytes]) -> list[str]:
-    """Return the modules that the page needs at once: `main.js` and all that it imports, directly or through others."""
-    modules = ["main.js"]
+def _imports(pattern: re.Pattern[bytes], path: str, body: bytes) -> list[str]:
+    """Return the paths of the modules that a module imports in this way."""
+    folder = posixpath.dirname(path)
+    return [posixpath.normpath(posixpath.join(folder, name.decode())) for name in pattern.findall(body)]
+
+
+def _needed(bodies: Mapping[str, bytes], module: str) -> list[str]:
+    """Return a module and all that it imports at once, directly or through others."""
+    modules = [module]
     for path in modules:
-        folder = posixpath.dirname(path)
-        imports = [posixpath.normpath(posixpath.join(folder, name.decode())) for name in _IMPORT.findall(bodies[path])]
-        modules += [name for name in dict.fromkeys(imports) if name not in modules]
+        modules += [name for name in dict.fromkeys(_imports(_IMPORT, path, bodies[path])) if name not in modules]
     return modules
+
+
+def _flattened(bodies: Mapping[str, bytes], loaded: Collection[str]) -> dict[str, bytes]:
+    """Return the modules that are imported on demand, each with imports of all that it needs besides the `loaded` ones.
+    Browsers then ask for these together, and don't wait for one level of imports after the other."""
+
+    def flat(module: str) -> bytes:
+        root = "../" * module.count("/") or "./"
+        lines = (f"\nimport '{root}{path}';" for path in _needed(bodies, module)[1:] if path not in loaded)
+        return bodies[module] + "".join(lines).encode()
+
+    later = {name for path, body in bodies.items() for name in _imports(_LATER_IMPORT, path, body)}
+    return {module: flat(module) for module in later}
 
 
 # ---- The routes of the dashboard. Its files are public, so they need no token.

@@ -3,5 +3,7 @@ import { html, render } from './lib.js';
 import { start } from './core/live.js';
 import { Shell } from './parts/shell.js';
 
+const app = document.getElementById('app');
 start();
-render(html`<${Shell} />`, document.getElementById('app'));
+app.replaceChildren(); // the frame that was shown meanwhile
+render(html`<${Shell} />`, app);

@@ -94,6 +94,13 @@ async def test_files_are_compressed_if_the_client_accepts_it(web: TestClient) ->
     assert b"Shell" in whole
 
 
+async def test_a_view_that_loads_on_demand_names_all_its_modules_at_once(web: TestClient) -> None:
+    folder = re.findall(r'src="([^/"]+)/main.js"', await (await web.get("/ui/")).text())[0]
+    view = await (await web.get(f"/ui/{folder}/views/jobs/jobs.js")).text()
+    assert "import '../../parts/strip.js';" in view, "the list imports the table, which imports this"
+    assert "vendor/preact.js" not in view, "the page has loaded it"
+
+
 async def test_unknown_files_are_404(web: TestClient) -> None:
     folder = re.findall(r'src="([^/"]+)/main.js"', await (await web.get("/ui/")).text())[0]
     for path in ("nothing.js", f"{folder}/nothing.js", f"{folder}/vendor/VERSIONS", f"{folder}/..%2froutes.py",

@@ -2,6 +2,7 @@
 import { html, useEffect, useState } from '../lib.js';
 import { UNREACHABLE } from '../core/api.js';
 import { connection } from '../core/live.js';
+import { useWaiting } from '../core/load.js';
 import { Failure } from './page.js';
 
 const failed = new Error('This part of the page didn’t load. Reload the page.');
@@ -22,6 +23,7 @@ export function lazy(load, name) {
         setError(null);
       }, () => setError(lost ? unreachable : failed));
     }, [lost]);
+    useWaiting(!component && !error);
     if (error) return html`<${Failure} error=${error} />`;
     return component ? html`<${component} ...${props} />` : null;
   };

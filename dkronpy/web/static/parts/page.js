@@ -1,13 +1,15 @@
 // Parts that most views share: headings, errors and cards.
 import { html, useEffect } from '../lib.js';
 
+const LONG = 40; // characters that always fit
+
 /** The view's title, for the tab and for the page. */
 export function Heading({ title, crumbs, children, aside }) {
   useEffect(() => {
     document.title = `${title} · dkronpy`;
   }, [title]);
   return html`<div class="heading">
-    <div>${crumbs && html`<nav class="crumbs" aria-label="Path">${crumbs}</nav>`}<h1>${title}</h1>${aside}</div>
+    <div>${crumbs && html`<nav class="crumbs" aria-label="Path">${crumbs}</nav>`}<h1 class="two-lines" dir="auto" title=${title.length > LONG ? title : undefined}>${title}</h1>${aside}</div>
     <div class="row">${children}</div>
   </div>`;
 }

@@ -1,9 +1,10 @@
 // The frame around every view: navigation, cluster-wide notices and the current view.
-import { html, useEffect, useRef } from '../lib.js';
+import { computed, effect, html, signal, useEffect, useRef } from '../lib.js';
 import { may } from '../core/access.js';
 import { get, post } from '../core/api.js';
 import { connection, overview } from '../core/live.js';
 import { helping } from '../core/keys.js';
+import { loading, stale, useWaiting } from '../core/load.js';
 import { period } from '../core/period.js';
 import { clock, theme } from '../core/prefs.js';
 import { href, route } from '../core/router.js';
@@ -17,6 +18,21 @@ import { Heading } from './page.js';
 import { SilenceQuestion } from './silence-dialog.js';
 import { VIEWS, viewOf } from '../views/index.js';
 
+const LOGO = new URL('../icon.svg', import.meta.url).href;
+const PATIENCE = 200; // ms of waiting that need no sign
+
+/** Whether the user has been waiting for long enough to notice it. */
+const slow = signal(performance.now() > 2 * PATIENCE); // by then, the frame in index.html shows the sign
+effect(() => {
+  const timer = setTimeout(() => (slow.value = loading.value), loading.value ? PATIENCE : 0);
+  return () => clearTimeout(timer);
+});
+const mainClass = computed(() => (slow.value && stale.value ? 'main stale' : 'main'));
+
+function Loading() {
+  return html`<div class="floating" role="status">${slow.value && html`<p class="loading">Loading…</p>`}</div>`;
+}
+
 export function Shell() {
   useEffect(() => {
     if (who.value || connection.value === 'lost') return;
@@ -24,15 +40,16 @@ export function Shell() {
     const known = (found) => asked === token.value && (who.value = found);
     get('whoami').then(known, () => undefined); // a missing token sets `locked`; other errors are retried after reconnecting
   }, [token.value, connection.value]);
-  if (locked.value) return html`<${Login} />`;
+  if (locked.value) return html`<${Login} /><${Loading} />`;
   if (who.value?.roles?.length === 0) return html`<${NoRole} />`;
   return html`<div class="shell">
     <a class="skip" href="#main" onClick=${skip}>Skip to content</a>
     <${Side} />
-    <main class="main" id="main" tabindex="-1">
+    <main class=${mainClass} id="main" tabindex="-1" aria-busy=${loading}>
       <${Notices} />
       <${View} />
     </main>
+    <${Loading} />
     <${Question} />
     <${SilenceQuestion} />
     <${Keys} />
@@ -56,7 +73,7 @@ function Side() {
   const current = route.value.path[0] ?? 'overview';
   const running = connection.value === 'lost' ? 0 : state?.in_flight.running;
   return html`<header class="side">
-    <a class="brand" href=${href([])}><${Icon} name="clock" /><span>dkronpy</span></a>
+    <a class="brand" href=${href([])}><img src=${LOGO} alt="" />dkronpy</a>
     <nav class="nav" aria-label="Views">
       ${VIEWS.filter(({ name, wanted }) => usable(name) && (!wanted || wanted(state) || current === name)).map((view) => html`<a key=${view.name} href=${href(view.name === 'overview' ? [] : [view.name], { time: period() })}
           aria-current=${current === view.name ? 'page' : undefined}>
@@ -90,7 +107,7 @@ function Notices() {
       <span class="grow">This cluster has been standing by since ${show(state.pause.since)}. Jobs run in the other cluster, and are changed there.</span>
     </div>`}
     ${state?.pause.paused && !state.pause.standby && html`<div class="notice" role="status"><${Icon} name="pause" />
-      <span class="grow">Scheduling has been paused since ${show(state.pause.since)} by ${state.pause.by}${state.pause.reason ? `: ${state.pause.reason}` : ''}.</span>
+      <span class="grow">Scheduling has been paused since ${show(state.pause.since)} by <bdi>${state.pause.by}</bdi>${state.pause.reason && html`: <bdi>${state.pause.reason}</bdi>`}.</span>
       ${may('admin') && html`<button type="button" class="button" onClick=${unpause}>Resume</button>`}
     </div>`}
     ${may('view') && !may('run') && html`<div class="notice" role="status">
@@ -100,6 +117,7 @@ function Notices() {
 function View() {
   const { component, props, key, need } = viewOf(route.value);
   const first = useRef(true);
+  useWaiting(!overview.value && connection.value !== 'lost' && (!who.value || may('view')));
   useEffect(() => {
     if (!first.current) document.getElementById('main').focus({ preventScroll: true }); // for screen readers
     first.current = false;

@@ -1,14 +1,15 @@
 // Maps addresses to views. The overview loads with the page, the most used views after it, and the others on demand.
 import { computed, effect } from '../lib.js';
 import { overview } from '../core/live.js';
+import { loading } from '../core/load.js';
 import { lazy } from '../parts/lazy.js';
 import { NotFound } from './not-found.js';
 import { Overview } from './overview/overview.js';
 
 const MOST_USED = { jobs: () => import('./jobs/jobs.js'), job: () => import('./job/job.js'), run: () => import('./run/execution.js') };
-const begun = computed(() => overview.value !== null);
+const idle = computed(() => overview.value !== null && !loading.value); // on a slow line, the open view comes first
 effect(() => {
-  if (begun.value) Object.values(MOST_USED).forEach((load) => load().catch(() => undefined)); // `lazy` tries again, and tells if that fails
+  if (idle.value) Object.values(MOST_USED).forEach((load) => load().catch(() => undefined)); // `lazy` tries again, and tells if that fails
 });
 
 const Access = lazy(() => import('./access/access.js'), 'Access');
