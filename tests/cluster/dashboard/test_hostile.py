@@ -17,7 +17,7 @@ NODE = {"server": "true:1"}
 def check_page(dashboard: Dashboard) -> None:
     """Check that no markup has become an element and no script has run."""
     assert dashboard.browser.script("return window.pwned") is None
-    strange = 'img:not(.brand img), iframe, object, script:not([src$=".js"]), [onerror], b.pwned'
+    strange = 'img:not(.logo), iframe, object, script:not([src$=".js"]), [onerror], b.pwned'
     assert dashboard.browser.script("return document.querySelectorAll(arguments[0]).length", strange) == 0
 
 

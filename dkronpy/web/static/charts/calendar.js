@@ -1,30 +1,39 @@
-// A calendar of the last year, with days coloured by result. Each day opens its runs.
+// The days on which a job has run, coloured by result: in a row if they are few, or else by weeks. Each day opens its runs.
 import { html } from '../lib.js';
 import { between } from '../core/period.js';
 import { href } from '../core/router.js';
-import { dayKey, dayStart, show } from '../core/time.js';
+import { dayStart, show } from '../core/time.js';
 
 const DAY = 86_400_000;
-const WEEKS = 53;
+const MOST = 365;
+const IN_A_ROW = 91;
 
 const dateOf = (midnight) => new Date(midnight).toISOString().slice(0, 10);
 
-/** `days`: {YYYY-MM-DD: {good, bad, none}} on the clock of the job's `zone`. Only the pointer reaches the days: by keyboard, the job's runs can be filtered by time. */
+/** The dates from the first of these days to the last, but at most a year of them. */
+function datesOf(days) {
+  const midnights = Object.keys(days).map((date) => Date.parse(date));
+  const last = Math.max(...midnights);
+  const count = Math.min((last - Math.min(...midnights)) / DAY + 1, MOST);
+  return Array.from({ length: count }, (_, index) => dateOf(last - (count - 1 - index) * DAY));
+}
+
+/** `days`: {YYYY-MM-DD: {good, bad, none}} on the clock of the job's `zone`; at least one. Only the pointer reaches the days: by keyboard, the job's runs can be filtered by time. */
 export function Calendar({ job, days, zone }) {
-  const today = Date.parse(dayKey(Date.now(), zone));
-  const weekday = (new Date(today).getUTCDay() + 6) % 7; // Monday is 0
-  const first = today - ((WEEKS - 1) * 7 + weekday) * DAY;
-  const keys = [];
-  for (let day = first; day <= today; day += DAY) keys.push(dateOf(day));
-  const totals = { good: 0, bad: 0, none: 0 };
-  for (const day of Object.values(days)) for (const name of Object.keys(totals)) totals[name] += day[name];
+  const dates = datesOf(days);
+  const total = (result) => dates.reduce((sum, date) => sum + (days[date]?.[result] ?? 0), 0);
   const most = Math.max(...Object.values(days).map((day) => day.good + day.bad), 1);
-  const months = keys.map((key, index) => ({ key, week: Math.floor(index / 7) })).filter(({ key }, index) => index % 7 === 0 && Number(key.slice(8)) <= 7); // with the month's first Monday
-  return html`<p class="unseen">In the last year, runs that succeeded: ${totals.good}; runs that did not: ${totals.bad}; fires that did not run: ${totals.none}.</p>
-    <div class="scroll"><div class="calendar" aria-hidden="true">
-      ${months.map(({ key, week }) => html`<span key=${key} class="month" style=${{ gridColumn: `${week + 1} / span 3` }}>${show(dayStart(key, zone), 'month', zone)}</span>`)}
-      ${keys.map((key, index) => html`<${Day} key=${key} job=${job} date=${key} day=${days[key]} most=${most} zone=${zone}
-        place=${{ gridColumn: Math.floor(index / 7) + 1, gridRow: (index % 7) + 2 }} />`)}
+  const named = (date, style) => show(dayStart(date, zone), style, zone);
+  const weekly = dates.length > IN_A_ROW;
+  const before = (new Date(dates[0]).getUTCDay() + 6) % 7; // days of the first week before the first date; weeks begin on Monday
+  const placeOf = (index) => (weekly ? { gridColumn: Math.floor((before + index) / 7) + 1, gridRow: ((before + index) % 7) + 2 } : {});
+  const month = (date, index) => date.endsWith('-01') && html`<span key=${date} class="month" style=${{ gridColumn: placeOf(index).gridColumn }}>${named(date, 'month')}</span>`;
+  return html`<div class="stack-small">
+    <h3>${[...new Set([dates[0], dates.at(-1)])].map((date) => named(date, 'day')).join(' to ')}</h3>
+    <p class="unseen">Runs that succeeded: ${total('good')}; runs that did not: ${total('bad')}; fires that did not run: ${total('none')}.</p>
+    <div class="calendar ${weekly ? 'weekly' : ''}" aria-hidden="true">
+      ${weekly && dates.slice(0, -14).map(month)}
+      ${dates.map((date, index) => html`<${Day} key="day ${date}" job=${job} date=${date} day=${days[date]} most=${most} zone=${zone} place=${placeOf(index)} />`)}
     </div></div>`;
 }
 

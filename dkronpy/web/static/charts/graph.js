@@ -2,7 +2,7 @@
 import { html } from '../lib.js';
 import { href } from '../core/router.js';
 
-const [WIDTH, HEIGHT, GAP_X, GAP_Y] = [190, 40, 60, 14];
+const [WIDTH, HEIGHT, GAP_X, GAP_Y] = [208, 48, 48, 12];
 const TONES = { success: 'good', failed: 'bad', partially_failed: 'bad' };
 const WORDS = { success: 'succeeded', failed: 'failed', partially_failed: 'partly failed', '': 'no result yet' };
 
@@ -59,8 +59,8 @@ function Box({ job, place, current }) {
   const met = job.parents.filter((parent) => parent.met.length).length;
   const waits = !blocked && job.require === 'all' && job.parents.length > 1 ? `, ${met} of ${job.parents.length} met` : '';
   return html`<a href=${href(['jobs', job.name])} aria-current=${current ? 'true' : undefined}>
-    <rect class="box ${current ? 'current' : ''}" x=${place.x} y=${place.y} width=${WIDTH} height=${HEIGHT} rx="7" />
+    <rect class="box ${current ? 'current' : ''}" x=${place.x} y=${place.y} width=${WIDTH} height=${HEIGHT} rx="8" />
     <rect class="fill-${tone}" x=${place.x} y=${place.y + 8} width="4" height=${HEIGHT - 16} rx="2" />
-    <text class="box-name" x=${place.x + 12} y=${place.y + 17}>${cut(job.name, 24)}</text><text class="box-state" x=${place.x + 12} y=${place.y + 32}>${cut(told + waits, 28)}</text>
+    <text class="box-name" x=${place.x + 12} y=${place.y + 20}>${cut(job.name, 23)}</text><text class="box-state" x=${place.x + 12} y=${place.y + 36}>${cut(told + waits, 28)}</text>
     <title>${job.name}: ${told}${blocked && `, which ${job.blocked_by.length > 1 ? 'are' : 'is'} broken`}</title></a>`;
 }

@@ -1,28 +1,43 @@
 // Confirmation dialogs and notifications.
-import { html, signal, useLayoutEffect, useRef } from '../lib.js';
+import { effect, html, signal, useLayoutEffect, useRef } from '../lib.js';
+import { UNREACHABLE } from '../core/api.js';
+import { connection } from '../core/live.js';
 import { Icon } from './icons.js';
 
 const toasts = signal([]);
 let last = 0;
 
-/** Show a notification. `bad` ones stay until they are closed. */
-export function toast(text, bad = false) {
+/** Show a notification. `bad` ones stay until they are closed, or until there is good news `about` the same thing. */
+export function toast(text, bad = false, about = '') {
   const id = ++last;
-  toasts.value = [...toasts.value.slice(-4), { id, text, bad }];
+  if (!bad || about) solved((one) => one.about === about);
+  toasts.value = [...toasts.peek().slice(-4), { id, text, bad, about }];
   if (!bad) setTimeout(() => close(id), 5000);
 }
 
+/** Take away the bad notifications that `fits` is true of. */
+const solved = (fits) => (toasts.value = toasts.peek().filter((one) => !(one.bad && fits(one))));
+
 /** Run an action and show how it went. Returns its result, or undefined if it failed. */
 export async function attempt(action, done) {
+  const about = String(action); // each click makes a new function, but with the same text
   try {
     const result = await action();
-    if (done) toast(done);
+    solved((one) => one.about === about);
+    if (done) toast(done, false, about);
     return result;
   } catch (error) {
-    toast(error.message, true);
+    toast(error.message, true, about);
     return undefined;
   }
 }
+
+effect(() => {
+  const unanswered = ({ text }) => text.includes(UNREACHABLE);
+  if (connection.value !== 'live' || !toasts.peek().some(unanswered)) return;
+  solved(unanswered);
+  toast('The server is back. Check whether your last change was made.', false, 'connection');
+});
 
 const close = (id) => (toasts.value = toasts.value.filter((one) => one.id !== id));
 

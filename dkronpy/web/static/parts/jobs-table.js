@@ -13,8 +13,9 @@ import { Strip } from './strip.js';
 import { Flaps, isTroubled, WaitsFor } from './trouble.js';
 
 const COLUMNS = [
-  { title: 'Job', sort: 'name' }, { title: 'State', sort: 'status' }, { title: 'Last runs' }, { title: 'Last run' }, { title: 'Next fire', sort: 'next' },
-  { title: 'Schedule', sort: 'schedule' }, { title: 'Owner', sort: 'owner', className: 'owner' }, { title: 'Notifies' },
+  { title: 'Job', sort: 'name' }, { title: 'State', sort: 'status' }, { title: 'Last runs', className: 'bars-cell' }, { title: 'Last run', className: 'last' },
+  { title: 'Next fire', sort: 'next', className: 'next' }, { title: 'Schedule', sort: 'schedule' }, { title: 'Owner', sort: 'owner', className: 'owner' },
+  { title: 'Notifies', className: 'tells' },
 ];
 
 export function JobsTable({ jobs, recent, told, sort, order, marked, onMark }) {
@@ -41,8 +42,8 @@ function Row({ job, ticks, told, box }) {
   const last = ticks?.find((tick) => tick.seconds !== null || tick.state === 'running');
   return html`<tr>
     ${box && html`<td class="box">${box}</td>`}
-    <td class="first"><a class="name opens" href=${href(['jobs', job.name])}>${job.name}</a>
-      ${job.displayname && job.displayname !== job.name && html`<div class="muted small">${job.displayname}</div>`}</td>
+    <td class="first"><a class="name opens" title=${[job.name, job.displayname].filter(Boolean).join('\n')} href=${href(['jobs', job.name])}>${job.name}</a>
+      ${job.displayname && job.displayname !== job.name && html`<div class="muted small one-line" dir="auto">${job.displayname}</div>`}</td>
     <td class="is ${job.silenced ? 'calm' : ''}"><${JobStatus} job=${withLastResult(job, ticks)} />${job.flapping && html` <${Flaps} />`}
       ${job.blocked_by.length > 0 && html`<div class="muted small"><${WaitsFor} jobs=${job.blocked_by} /></div>`}
       ${job.silenced && html`<${Silenced} takenBy=${job.taken_by} />`}
@@ -50,9 +51,9 @@ function Row({ job, ticks, told, box }) {
       ${job.removed_from && html`<div class="muted small path">not in ${job.removed_from}</div>`}</td>
     <td class="bars-cell"><${Strip} job=${job} ticks=${ticks} /></td>
     <td class="nowrap muted last" title=${last ? [show(last.at, 'full', job.timezone), last.seconds !== null && `took ${span(last.seconds * 1000)}`].filter(Boolean).join(', ') : ''}>${last && relative(last.at)}</td>
-    <td class="nowrap" title=${job.next ? show(job.next, 'full', job.timezone) : ''}>${job.next && relative(job.next)}</td>
-    <td class="schedule"><${ScheduleText} job=${job} /></td>
-    <td class="muted owner">${job.owner}</td>
+    <td class="nowrap next" title=${job.next ? show(job.next, 'full', job.timezone) : ''}>${job.next && relative(job.next)}</td>
+    <td class="schedule rest"><${ScheduleText} job=${job} /></td>
+    <td class="muted owner short">${job.owner}</td>
     <td class="tells"><${Told} told=${told} /></td>
     ${box && html`<td class="acts"><${RowActions} job=${job} /></td>`}
   </tr>`;
@@ -83,7 +84,7 @@ function Column({ title, sort, className, current, order }) {
   const sorted = sort && sort === current;
   const turned = () => setQuery({ sort: sort === 'name' ? '' : sort, order: sorted && order === 'ASC' ? 'DESC' : '', page: '' });
   return html`<th scope="col" class=${className} aria-sort=${sorted ? (order === 'ASC' ? 'ascending' : 'descending') : undefined}>
-    ${sort ? html`<button type="button" class="sorter" onClick=${turned}>${title}${sorted ? (order === 'ASC' ? ' ↑' : ' ↓') : ''}</button>` : title}</th>`;
+    ${sort ? html`<button type="button" class="sorter" onClick=${turned}>${title}${sorted ? (order === 'ASC' ? ' ↑' : ' ↓') : ''}</button>` : html`<span>${title}</span>`}</th>`;
 }
 
 /** The schedule, with the zone of its times of day if that isn't the viewer's. */

@@ -4,7 +4,7 @@ import { address, authorized, get, post } from '../core/api.js';
 import { useLoad } from '../core/load.js';
 import { locked, signIn, signOut, token, who } from '../core/session.js';
 import { attempt } from './dialog.js';
-import { Icon } from './icons.js';
+import { Logo } from './page.js';
 
 /** Shown until the server knows who the user is. */
 export function Login() {
@@ -12,7 +12,7 @@ export function Login() {
   if (!offer && !error) return null;
   const provider = offer?.provider;
   return html`<main class="login card">
-    <div class="row"><${Icon} name="clock" /><h1>dkronpy</h1></div>
+    <div class="row"><${Logo} /><h1>dkronpy</h1></div>
     ${provider ? html`<div class="stack">
       ${who.value?.session && html`<p role="status">Your session has ended.</p>`}
       <a class="button primary" href=${address(provider.url, { page: location.hash })}>Sign in with ${provider.name}</a>
@@ -25,7 +25,7 @@ export function Login() {
 export function NoRole() {
   const { name, groups } = who.value;
   return html`<main class="login card">
-    <div class="row"><${Icon} name="clock" /><h1>dkronpy</h1></div>
+    <div class="row"><${Logo} /><h1>dkronpy</h1></div>
     <p>You are signed in as <b>${name}</b>, but have no role here. Ask an administrator for one.</p>
     ${groups.length > 0 && html`<p>Your groups: <b>${groups.join(', ')}</b></p>`}
     <${SignOut} />

@@ -17,13 +17,16 @@ const link = ({ href: to, tokens, text }) => {
   return address ? html`<${Outward} to=${address}>${words}<//>` : html`<span>${words}</span>`;
 };
 
+/** The direction of a text's first letter. dir="auto" can't tell it for an element whose paragraphs have their own. */
+const directionOf = (text) => (/^\P{L}*[\p{sc=Arabic}\p{sc=Hebrew}\p{sc=Syriac}\p{sc=Thaana}\p{sc=Nko}]/u.test(text) ? 'rtl' : 'ltr');
+
 /** What each kind of token becomes. Others are shown as their text. */
 const ELEMENTS = {
   space: () => null,
   def: () => null,
-  heading: ({ depth, tokens }) => html`<h3 class=${depth > 2 ? 'minor' : ''}>${all(tokens)}</h3>`,
-  paragraph: ({ tokens }) => html`<p>${all(tokens)}</p>`,
-  blockquote: ({ tokens }) => html`<blockquote>${all(tokens)}</blockquote>`,
+  heading: ({ depth, tokens }) => html`<h3 dir="auto" class=${depth > 2 ? 'minor' : ''}>${all(tokens)}</h3>`,
+  paragraph: ({ tokens }) => html`<p dir="auto">${all(tokens)}</p>`,
+  blockquote: ({ text, tokens }) => html`<blockquote dir=${directionOf(text)}>${all(tokens)}</blockquote>`,
   code: ({ text }) => html`<pre tabindex="0">${text}</pre>`,
   hr: () => html`<hr />`,
   list: ({ ordered, start, items }) => (ordered ? html`<ol start=${start || 1}>${items.map(item)}</ol>` : html`<ul>${items.map(item)}</ul>`),
@@ -40,6 +43,6 @@ const ELEMENTS = {
   image: link,
 };
 
-function item({ tokens }) {
-  return html`<li>${all(tokens)}</li>`;
+function item({ text, tokens }) {
+  return html`<li dir=${directionOf(text)}>${all(tokens)}</li>`;
 }

@@ -14,6 +14,10 @@ export function Heading({ title, crumbs, children, aside }) {
   </div>`;
 }
 
+export function Logo() {
+  return html`<img class="logo" src=${new URL('../icon.svg', import.meta.url).href} alt="" />`;
+}
+
 export function Card({ title, aside, flush, children, className = '' }) {
   return html`<section class="card ${flush ? 'flush' : ''} ${className}" aria-label=${title}>
     ${title && html`<header><h2>${title}</h2>${aside && html`<div class="aside">${aside}</div>`}</header>`}

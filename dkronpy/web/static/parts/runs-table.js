@@ -14,9 +14,9 @@ function grouped(runs) {
 
 /** `withJob`: show the job's name; `withDelay`: show how late runs started; `zone`: the job's time zone; `find`: what to search for in a run that is opened. */
 export function RunsTable({ runs, withJob = false, withDelay = false, zone = '', find = '' }) {
-  const titles = ['State', withJob && 'Job', 'Due', withDelay && 'Start delay', 'Duration', 'Node', 'Last line of output, or the reason'].filter(Boolean);
+  const columns = [['State'], withJob && ['Job'], ['Due'], withDelay && ['Start delay', 'number'], ['Duration', 'number took'], ['Node', 'node'], ['Last line of output, or the reason', 'rest']];
   return html`<div class="scroll"><table class="table as-cards runs">
-    <thead><tr>${titles.map((title) => html`<th key=${title} scope="col" class=${['Start delay', 'Duration'].includes(title) ? 'number' : ''}>${title}</th>`)}</tr></thead>
+    <thead><tr>${columns.filter(Boolean).map(([title, className]) => html`<th key=${title} scope="col" class=${className}>${title}</th>`)}</tr></thead>
     ${grouped(runs).map(([key, group]) => html`<tbody key=${key}>${group.map((run) => html`<${Row} key=${run.id} run=${run} last=${group[0]} withJob=${withJob} withDelay=${withDelay} zone=${zone} find=${find} />`)}</tbody>`)}
   </table></div>`;
 }
@@ -25,14 +25,14 @@ export function RunsTable({ runs, withJob = false, withDelay = false, zone = '',
 function Row({ run, last, withJob, withDelay, zone, find }) {
   const again = run !== last;
   return html`<tr class=${again ? 'again' : ''}>
-    <td><${State} run=${run} retried=${run.attempt > 0 && run.attempt < last.attempt} /></td>
-    ${withJob && html`<td class="first">${!again && html`<a class="name" href=${href(['jobs', run.job_name])}>${run.job_name}</a>`}</td>`}
-    <td class="nowrap due"><a class="opens" href=${runHref(run, { find })} title=${relative(run.fire_time ?? run.decided_at)}>${again ? `attempt ${run.attempt}` : dueOf(run, zone)}</a>
-      ${!again && run.trigger !== 'schedule' && html` <span class="pill">${TRIGGERS[run.trigger] ?? run.trigger}</span>`}
-      ${!again && run.attempt > 1 && html` <span class="muted small">attempt ${run.attempt}</span>`}</td>
-    ${withDelay && html`<td class="nowrap number">${startDelay(run)}</td>`}
-    <td class="nowrap number">${run.started_at && elapsed(run)}</td>
-    <td>${run.node_name && html`<a href=${href(['nodes', run.node_name])}>${run.node_name}</a>`}</td>
-    <td class="wide"><${Reason} run=${run} /></td>
+    <td class="is"><${State} run=${run} retried=${run.attempt > 0 && run.attempt < last.attempt} /></td>
+    ${withJob && html`<td class="first">${!again && html`<a class="name" title=${run.job_name} href=${href(['jobs', run.job_name])}>${run.job_name}</a>`}</td>`}
+    <td class="nowrap due"><a class="opens" href=${runHref(run, { find })} title=${relative(run.fire_time ?? run.decided_at)}>${again ? `attempt ${run.attempt}` : dueOf(run, zone)}</a></td>
+    ${withDelay && html`<td class="nowrap number delay">${startDelay(run)}</td>`}
+    <td class="nowrap number took">${run.started_at && elapsed(run)}</td>
+    <td class="node short">${run.node_name && html`<a title=${run.node_name} href=${href(['nodes', run.node_name])}>${run.node_name}</a>`}</td>
+    <td class="rest"><div class="outcome"><${Reason} run=${run} />
+      ${!again && run.attempt > 1 && html`<span class="muted small">attempt ${run.attempt}</span>`}
+      ${!again && run.trigger !== 'schedule' && html`<span class="pill">${TRIGGERS[run.trigger] ?? run.trigger}</span>`}</div></td>
   </tr>`;
 }

@@ -41,7 +41,7 @@ const whenOf = (run) => run.finished_at ?? run.started_at ?? run.decided_at ?? r
 export function Reason({ run }) {
   const text = reasonOf(run) || run.last_line;
   const exit = exitOf(run);
-  return (text || exit) && html`<div class="reason small">${text && html`<span class=${run.state === 'success' ? 'muted' : ''} title=${text}>${text}</span>`}${exit && html`<span class="muted nowrap">${exit}</span>`}</div>`;
+  return (text || exit) && html`<div class="reason small">${text && html`<span class=${run.state === 'success' ? 'muted' : ''} title=${text} dir="auto">${text}</span>`}${exit && html`<span class="muted nowrap">${exit}</span>`}</div>`;
 }
 
 /** The duration of an execution so far. */

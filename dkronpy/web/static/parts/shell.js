@@ -14,11 +14,10 @@ import { attempt, Question, Toasts } from './dialog.js';
 import { Icon } from './icons.js';
 import { Keys } from './keys.js';
 import { Login, NoRole, SignOut } from './login.js';
-import { Heading } from './page.js';
+import { Heading, Logo } from './page.js';
 import { SilenceQuestion } from './silence-dialog.js';
 import { VIEWS, viewOf } from '../views/index.js';
 
-const LOGO = new URL('../icon.svg', import.meta.url).href;
 const PATIENCE = 200; // ms of waiting that need no sign
 
 /** Whether the user has been waiting for long enough to notice it. */
@@ -73,20 +72,20 @@ function Side() {
   const current = route.value.path[0] ?? 'overview';
   const running = connection.value === 'lost' ? 0 : state?.in_flight.running;
   return html`<header class="side">
-    <a class="brand" href=${href([])}><img src=${LOGO} alt="" />dkronpy</a>
+    <a class="brand" href=${href([])}><${Logo} />dkronpy</a>
     <nav class="nav" aria-label="Views">
       ${VIEWS.filter(({ name, wanted }) => usable(name) && (!wanted || wanted(state) || current === name)).map((view) => html`<a key=${view.name} href=${href(view.name === 'overview' ? [] : [view.name], { time: period() })}
-          aria-current=${current === view.name ? 'page' : undefined}>
+          class=${view.apart && 'apart'} aria-current=${current === view.name ? 'page' : undefined}>
         <${Icon} name=${view.icon} />${view.title}
         ${view.name === 'runs' && running ? html`<span class="count" aria-label="${running} running">${running}</span>` : null}
       </a>`)}
     </nav>
     <div class="side-foot">
-      <label class="field"><span>Times</span>
+      <label><span>Times</span>
         <select class="input" value=${clock.value} onChange=${(event) => (clock.value = event.target.value)}>
           <option value="viewer">My time</option><option value="job">Job’s time</option>
         </select></label>
-      <label class="field"><span>Colours</span>
+      <label><span>Colours</span>
         <select class="input" value=${theme.value} onChange=${(event) => (theme.value = event.target.value)}>
           <option value="auto">Auto</option><option value="light">Light</option><option value="dark">Dark</option>
         </select></label>

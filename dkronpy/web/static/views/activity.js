@@ -70,11 +70,11 @@ function Acts({ acts }) {
     <thead><tr>${['Time', 'Who', 'From', 'Action', 'What', 'Details'].map((title) => html`<th key=${title} scope="col">${title}</th>`)}</tr></thead>
     <tbody>${acts.map((act) => html`<tr key=${act.id}>
       <td class="nowrap muted" title=${relative(act.at)}>${show(act.at, 'short')}</td>
-      <td class="path">${act.by || html`<span class="muted">unknown</span>`}</td>
-      <td class="path muted">${act.from}</td>
+      <td class="short" title=${act.by}>${act.by || html`<span class="muted">unknown</span>`}</td>
+      <td class="short muted" title=${act.from}>${act.from}</td>
       <td class="nowrap ${act.allowed ? '' : 'tone-bad'}">${ACTIONS[act.action] ?? act.action}${act.count > 1 && ` ${act.count} times`}</td>
-      <td class="wide"><${What} act=${act} /></td>
-      <td class="wide muted path">${act.detail}</td>
+      <td class="first nowrap"><${What} act=${act} /></td>
+      <td class="wide details muted path">${act.detail}</td>
     </tr>`)}</tbody></table></div>`;
 }
 

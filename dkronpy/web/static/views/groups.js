@@ -6,6 +6,7 @@ import { useEvents } from '../core/live.js';
 import { useLoad, useThrottled } from '../core/load.js';
 import { href } from '../core/router.js';
 import { attempt, Dialog } from '../parts/dialog.js';
+import { Icon } from '../parts/icons.js';
 import { Card, Empty, Failure, Heading } from '../parts/page.js';
 
 const SHOWN = 8;
@@ -21,18 +22,18 @@ export function Groups() {
     reload();
   };
   return html`<${Heading} title="Concurrency groups">
-      ${may('edit-all') && html`<button type="button" class="button" onClick=${() => setEditing({ name: '', max: 1, description: '' })}>New group</button>`}
+      ${may('edit-all') && html`<button type="button" class="button primary" onClick=${() => setEditing({ name: '', max: 1, description: '' })}><${Icon} name="plus" />New group</button>`}
     <//>
     ${error && html`<${Failure} error=${error} />`}
-    ${data && html`<${Card} flush title="">${data.length === 0 ? html`<${Empty}>No concurrency groups yet.<//>` : html`<div class="scroll"><table class="table as-cards">
-      <thead><tr><th scope="col">Group</th><th scope="col" class="number">In use</th><th scope="col">Running</th><th scope="col">Waiting</th>
+    ${data && html`<${Card} flush title="">${data.length === 0 ? html`<${Empty}>No concurrency groups yet. A group limits how many runs of its jobs are in progress at once.<//>` : html`<div class="scroll"><table class="table as-cards">
+      <thead><tr><th scope="col">Group</th><th scope="col">In use</th><th scope="col">Running</th><th scope="col">Waiting</th>
         ${may('edit-all') && html`<th scope="col"><span class="unseen">Edit</span></th>`}</tr></thead>
       <tbody>${data.map((group) => html`<tr key=${group.name}>
         <td class="first"><a class="name opens" title="Jobs of this group" href=${href(['jobs'], { group: group.name })}>${group.name}</a>${group.description && html`<div class="muted small">${group.description}</div>`}</td>
-        <td class="number">${group.running_count} of ${group.max}</td>
-        <td class="wide"><${Users} uses=${group.running} count=${group.running_count} /></td>
-        <td class="wide"><${Users} uses=${group.waiting} count=${group.waiting_count} /></td>
-        ${may('edit-all') && html`<td><button type="button" class="button" aria-label="Edit ${group.name}" onClick=${() => setEditing(group)}>Edit</button></td>`}
+        <td class="nowrap wide">${group.running_count} of ${group.max}</td>
+        <td data-label="Running"><${Users} uses=${group.running} count=${group.running_count} /></td>
+        <td data-label="Waiting"><${Users} uses=${group.waiting} count=${group.waiting_count} /></td>
+        ${may('edit-all') && html`<td class="acts"><div class="row"><button type="button" class="button" aria-label="Edit ${group.name}" onClick=${() => setEditing(group)}><${Icon} name="pencil" />Edit</button></div></td>`}
       </tr>`)}</tbody></table></div>`}<//>`}
     ${editing && html`<${GroupDialog} group=${editing} onClose=${close} />`}`;
 }

@@ -34,18 +34,18 @@ const Runs = lazy(() => import('./runs.js'), 'Runs');
 const Secrets = lazy(() => import('./secrets.js'), 'Secrets');
 const Silence = lazy(() => import('./editor/silence.js'), 'SilenceEditor');
 
-/** The entries of the navigation. One with `wanted` only appears if that is true of the overview, or while it is open. */
+/** The entries of the navigation. One with `wanted` only appears if that is true of the overview, or while it is open. One that is `apart` begins a group. */
 export const VIEWS = [
   { name: 'overview', title: 'Overview', icon: 'overview' },
   { name: 'jobs', title: 'Jobs', icon: 'jobs' },
   { name: 'runs', title: 'Runs', icon: 'runs' },
+  { name: 'load', title: 'Upcoming load', icon: 'load' },
   { name: 'compare', title: 'Compare', icon: 'compare', wanted: (state) => state?.jobs.shadow || state?.jobs.moving },
-  { name: 'notifications', title: 'Notifications', icon: 'bell' },
+  { name: 'notifications', title: 'Notifications', icon: 'bell', apart: true },
   { name: 'activity', title: 'Activity', icon: 'person' },
-  { name: 'nodes', title: 'Nodes', icon: 'nodes' },
+  { name: 'nodes', title: 'Nodes', icon: 'nodes', apart: true },
   { name: 'groups', title: 'Groups', icon: 'groups' },
   { name: 'calendars', title: 'Calendars', icon: 'calendar' },
-  { name: 'load', title: 'Upcoming load', icon: 'load' },
   { name: 'secrets', title: 'Secrets', icon: 'lock' },
   { name: 'access', title: 'Access', icon: 'key' },
 ];

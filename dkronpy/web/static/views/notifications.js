@@ -60,7 +60,7 @@ function Channels({ channels }) {
         ${channel.fault && html`<div class="small tone-bad">${channel.fault}</div>`}
         ${silencesOf('channels', channel.name).some(isTotal) && html`<${Silenced} />`}</td>
       <td class="wide"><${Scope} channel=${channel} />${channel.unused && html`<div class="small tone-warn sentence">${channel.unused}</div>`}</td>
-      <td><div class="row tight"><${SilenceButton} kind="channels" name=${channel.name} />
+      <td class="acts"><div class="row"><${SilenceButton} kind="channels" name=${channel.name} />
         ${may('edit-all') && html`<${Actions} name=${channel.name} />`}</div></td>
     </tr>`)}</tbody></table></div>
     ${!channels.some((channel) => channel.default) && html`<p class="pager"><span class="tone-warn">No channel is a default one. Jobs that neither name a channel nor match a rule notify nobody.</span></p>`}<//>`;
@@ -110,7 +110,7 @@ function Messages({ messages }) {
     <tbody>${messages.map((message) => html`<tr key=${message.id}>
       <td><${Delivery} notification=${message} /></td>
       <td class="nowrap muted" title=${show(message.made_at)}>${relative(message.made_at)}</td>
-      <td class="path">${receiver(message)}</td>
+      <td class="short" title=${receiver(message)}>${receiver(message)}</td>
       <td class="wide"><${Title} message=${message} /><div class="muted small path"><${Delay} notification=${message} /></div></td>
     </tr>`)}</tbody></table></div>`;
 }

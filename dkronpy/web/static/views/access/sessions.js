@@ -26,6 +26,6 @@ export function Sessions() {
           <td class="wide"><${RoleNames} names=${session.roles} /></td>
           <td title=${show(session.created_at)}>${relative(session.created_at)}<span class="muted">, until ${show(session.expires_at, 'short')}</span></td>
           <td title=${session.used_at ? show(session.used_at) : ''}>${session.used_at && `seen ${relative(session.used_at)} from ${session.from}`}</td>
-          <td class="acts"><button type="button" class="button" aria-label="Sign out ${session.name}" onClick=${() => end(session)}>Sign out</button></td>
+          <td class="acts"><div class="row"><button type="button" class="button" aria-label="Sign out ${session.name}" onClick=${() => end(session)}>Sign out</button></div></td>
         </tr>`)}</tbody></table></div>`}<//>`}`;
 }

@@ -53,7 +53,7 @@ function Table({ tokens, onRevoke }) {
       <td class=${token.used_at ? '' : 'muted'} title=${token.used_at ? show(token.used_at) : ''}>${token.used_at ? `used ${relative(token.used_at)} from ${token.used_from}` : 'never used'}</td>
       <td class=${token.expired ? 'tone-warn' : token.expires_at ? '' : 'muted'} title=${token.expires_at ? show(token.expires_at) : ''}>${token.expires_at
         ? `${token.expired ? 'expired' : 'expires'} ${relative(token.expires_at)}` : 'never expires'}</td>
-      <td class="acts"><button type="button" class="button" aria-label="Revoke ${token.name}" onClick=${() => onRevoke(token)}>Revoke</button></td>
+      <td class="acts"><div class="row"><button type="button" class="button" aria-label="Revoke ${token.name}" onClick=${() => onRevoke(token)}>Revoke</button></div></td>
     </tr>`)}</tbody></table></div>`;
 }
 

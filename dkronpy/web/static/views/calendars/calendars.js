@@ -32,7 +32,7 @@ export function Calendars() {
   const soon = useThrottled(reload, 1000);
   useEvents(['calendar', 'job'], [], (name, { change }) => (name === 'ready' || name === 'calendar' || (name === 'job' && change !== 'changed')) && soon());
   return html`<${Heading} title="Calendars">
-      ${may('edit-all') && html`<a class="button" href=${href(['calendar'])}><${Icon} name="plus" />New calendar</a>`}
+      ${may('edit-all') && html`<a class="button primary" href=${href(['calendar'])}><${Icon} name="plus" />New calendar</a>`}
     <//>
     ${error && html`<${Failure} error=${error} />`}
     ${data && html`<${Card} flush title="">${data.length === 0

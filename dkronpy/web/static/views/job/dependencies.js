@@ -5,8 +5,12 @@ import { useLoad } from '../../core/load.js';
 import { Card } from '../../parts/page.js';
 import { Graph } from '../../charts/graph.js';
 
+const LINES = { success: 'solid', failure: 'dashed', completion: 'dotted' };
+
 export function JobDependencies({ job, beat }) {
   const { data } = useLoad((signal) => get(jobPath(job.name, 'graph'), {}, { signal }), [job.name, beat]);
   if (!data || data.jobs.length < 2) return null;
-  return html`<${Card} title="Dependencies" aside="solid: on success, dashed: on failure, dotted: on completion"><${Graph} jobs=${data.jobs} current=${job.name} /><//>`;
+  const used = new Set(data.jobs.flatMap(({ parents }) => parents.map(({ on }) => on)));
+  const legend = Object.entries(LINES).filter(([on]) => used.has(on)).map(([on, line]) => `${line}: on ${on}`).join(', ');
+  return html`<${Card} title="Dependencies" aside=${(used.has('failure') || used.has('completion')) && legend}><${Graph} jobs=${data.jobs} current=${job.name} /><//>`;
 }

@@ -5,7 +5,7 @@ import { useLoad } from '../../core/load.js';
 import { clock } from '../../core/prefs.js';
 import { href } from '../../core/router.js';
 import { dayKey, span } from '../../core/time.js';
-import { Card, Empty, Failure } from '../../parts/page.js';
+import { Card, Failure } from '../../parts/page.js';
 import { isOpen } from '../../parts/state.js';
 import { Calendar } from '../../charts/calendar.js';
 import { Chart } from '../../charts/chart.js';
@@ -20,17 +20,17 @@ export function JobHistory({ job, beat }) {
   const days = useMemo(() => (data ? byDay(data, job.timezone) : null), [data, clock.value]);
   const points = useMemo(() => (data ? drawn(data, job.name) : null), [data]);
   if (error) return html`<${Failure} error=${error} />`;
-  if (!data) return null;
-  if (!data.id.length) return html`<${Card} title="History"><${Empty}>No runs yet.<//><//>`;
-  const aside = data.more ? `newest ${KEPT.toLocaleString('en')} runs` : `${data.id.length.toLocaleString('en')} runs`;
-  return html`
-    <${Card} title="Last year" aside=${aside}><${Calendar} job=${job.name} days=${days} zone=${job.timezone} /><//>
-    ${points.times.length > 1 && html`<div class="halves">
-      <${Card} title="Duration" aside="median ${span(points.median.took)}"><${Chart} times=${points.times} series=${points.took} addresses=${points.addresses} zone=${job.timezone}
-        told="Duration of the last ${points.times.length} runs, median ${span(points.median.took)}" /><//>
-      ${points.median.late !== null && html`<${Card} title="Start delay" aside="median ${span(points.median.late)}"><${Chart} times=${points.times} series=${points.late} addresses=${points.addresses} zone=${job.timezone}
-        told="Start delay of the last ${points.times.length} runs, median ${span(points.median.late)}" /><//>`}
-    </div>`}`;
+  if (!data || !Object.keys(days).length) return null;
+  const chart = (title, series, median) => html`<div class="stack-small"><h3>${title}, median ${span(median)}</h3>
+    <${Chart} times=${points.times} series=${series} addresses=${points.addresses} zone=${job.timezone} told="${title} of the last ${points.times.length} runs, median ${span(median)}" /></div>`;
+  const count = data.id.length;
+  return html`<${Card} title="History" aside="${data.more ? 'newest ' : ''}${count.toLocaleString('en')} ${count === 1 ? 'run' : 'runs'}"><div class="stack">
+    <${Calendar} job=${job.name} days=${days} zone=${job.timezone} />
+    ${points.times.length > 1 && html`<div class=${points.median.late === null ? '' : 'halves'}>
+      ${chart('Duration', points.took, points.median.took)}
+      ${points.median.late !== null && chart('Start delay', points.late, points.median.late)}
+    </div>`}
+  </div><//>`;
 }
 
 function byDay(data, zone) {

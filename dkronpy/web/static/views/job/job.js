@@ -61,9 +61,10 @@ export function Job({ name }) {
     return html`<${Heading} title=${name} crumbs=${html`<a href=${href(['jobs'])}>Jobs</a>`} />
       <${JobChanges} name=${name} missing=${error} allows=${allows} />`;
   }
+  const title = job.displayname || name;
   return html`
-    <${Heading} title=${job.displayname && job.displayname !== name ? `${job.displayname} (${name})` : name}
-        crumbs=${html`<a href=${href(['jobs'])}>Jobs</a>`} aside=${html`<div class="row small ${job.silenced ? 'calm' : ''}"><${JobStatus} job=${withLastResult(job, recent.data?.[name])} /><${Marks} job=${job} /></div>`}>
+    <${Heading} title=${title}
+        crumbs=${html`<a href=${href(['jobs'])}>Jobs</a>${title !== name && ` / ${name}`}`} aside=${html`<div class="row small ${job.silenced ? 'calm' : ''}"><${JobStatus} job=${withLastResult(job, recent.data?.[name])} /><${Marks} job=${job} /></div>`}>
       <${Actions} job=${job} allows=${allows} changed=${soon} />
     <//>
     ${job.shadow ? html`<div class="notice" role="note">This job is a shadow: its fires are recorded with the nodes on which they would have run. Nothing starts, and nobody is told.</div>`
@@ -82,7 +83,7 @@ function Marks({ job }) {
     ${job.ephemeral && html`<span class="pill">ephemeral</span>`}
     ${job.source && html`<span class="pill" title="Edit this job in its directory">from ${job.source}</span>`}
     ${job.removed_from && html`<span class="path" title="The job resumes when it is back in the directory">removed from ${job.removed_from}, ${show(job.updated_at, 'full', job.timezone)}</span>`}
-    ${job.owner && html`<span class="muted">owned by ${job.owner}</span>`}
+    ${job.owner && html`<span class="muted">owned by <bdi>${job.owner}</bdi></span>`}
     <${Compared} job=${job} />`;
 }
 

@@ -1,19 +1,19 @@
-// The summary of a job: facts, next fires and last runs.
+// The summary of a job: dependencies, facts, last runs, next fires and history.
 import { html } from '../../lib.js';
 import { get, jobPath } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { href } from '../../core/router.js';
 import { relative, span, homeOf } from '../../core/time.js';
-import { Command } from '../../parts/command.js';
+import { Command, TITLES } from '../../parts/command.js';
 import { Fires } from '../../parts/fires.js';
 import { ScheduleText } from '../../parts/jobs-table.js';
 import { Card, Empty, Facts, Failure } from '../../parts/page.js';
 import { lazy } from '../../parts/lazy.js';
 import { addressIn, Outward } from '../../parts/outward.js';
 import { RunList } from '../../parts/runs.js';
+import { JobDependencies } from './dependencies.js';
 import { JobWaiting } from './waiting.js';
 
-const JobDependencies = lazy(() => import('./dependencies.js'), 'JobDependencies');
 const JobReporting = lazy(() => import('./reporting.js'), 'JobReporting');
 const JobHistory = lazy(() => import('./history.js'), 'JobHistory');
 const Markdown = lazy(() => import('../../parts/markdown.js'), 'Markdown');
@@ -21,19 +21,23 @@ const Markdown = lazy(() => import('../../parts/markdown.js'), 'Markdown');
 export function JobSummary({ job, beat, allows }) {
   const runs = useLoad((signal) => get(jobPath(job.name, 'executions'), { skipped: true, limit: 5, output_size_limit: 0, last_line: true }, { signal }), [job.name, beat]);
   return html`<div class="stack">
-    <${Notes} job=${job} />
+    <${JobDependencies} job=${job} beat=${beat} />
     <div class="halves">
-      <${Card} title="Summary"><${JobFacts} job=${job} /><//>
-      <${NextFires} job=${job} />
+      <div class="stack">
+        <${Notes} job=${job} />
+        <${Card} title="Summary"><${JobFacts} job=${job} /><//>
+      </div>
+      <div class="stack">
+        <${JobWaiting} job=${job} beat=${beat} allows=${allows} />
+        <${Card} title="Last runs" className="last-runs" flush aside=${html`<a href=${href(['jobs', job.name], { tab: 'runs' })}>all runs</a>`}>
+          ${runs.error && html`<${Failure} error=${runs.error} />`}
+          ${runs.data && html`<${RunList} runs=${runs.data} withJob=${false} zone=${job.timezone} empty="No runs yet." />`}
+        <//>
+        <${NextFires} job=${job} />
+      </div>
     </div>
     ${job.executor === 'external' && allows('edit') && html`<${JobReporting} job=${job} />`}
-    <${JobWaiting} job=${job} beat=${beat} allows=${allows} />
-    <${Card} title="Last runs" flush aside=${html`<a href=${href(['jobs', job.name], { tab: 'runs' })}>all runs</a>`}>
-      ${runs.error && html`<${Failure} error=${runs.error} />`}
-      ${runs.data && html`<${RunList} runs=${runs.data} withJob=${false} zone=${job.timezone} empty="No runs yet." />`}
-    <//>
     <${JobHistory} job=${job} beat=${beat} />
-    <${JobDependencies} job=${job} beat=${beat} />
   </div>`;
 }
 
@@ -62,10 +66,11 @@ function JobFacts({ job }) {
     ['Schedule', html`<${ScheduleText} job=${job} />`],
     ['Time zone', job.timezone || (fires && `${homeOf(job)}, the server’s`)],
     ['After', job.depends_on && `${job.depends_on.require} of ${job.depends_on.parents.map((parent) => `${parent.job} (${parent.on})`).join(', ')}, within ${job.depends_on.window}`],
-    ['Executor', elsewhere ? 'none: the job runs elsewhere, and its hosts report it' : html`<span class="pill">${job.executor}</span> <${Command} job=${job} />`],
+    ['Executor', elsewhere ? 'none: the job runs elsewhere, and its hosts report it' : job.executor !== 'shell' && job.executor],
+    [TITLES[job.executor] ?? 'Options', !elsewhere && html`<${Command} job=${job} />`],
     ['Nodes', !elsewhere && (Object.keys(job.tags ?? {}).length ? pairs(job.tags) : 'all nodes')],
     ['Overlap', !elsewhere && OVERLAPS[job.concurrency || 'allow']],
-    ['Groups', job.concurrency_groups.join(', ')],
+    ['Groups', job.concurrency_groups.length > 0 && html`<a href=${href(['groups'])}>${job.concurrency_groups.join(', ')}</a>`],
     ['Retries', job.retries ? `${job.retries}, first after ${job.retry.initial}, on ${job.retry.on === 'any' ? 'any node' : 'the same node'}` : ''],
     ['Catch-up', !elsewhere && `${job.catchup.policy}, within ${job.catchup.window}`],
     ['Grace', (elsewhere || job.grace !== '1m') && job.grace],
@@ -73,8 +78,6 @@ function JobFacts({ job }) {
     ['Calendars', job.calendars.join(', ')],
     ['Blackouts', job.blackouts.length || ''],
     ['Parameters', job.parameters.length > 0 && job.parameters.map(({ name, default: normal }) => html`<span key=${name} class="pill">${name}${normal === null ? ' (required)' : `=${normal}`}</span> `)],
-    ['Parent', job.parent_job && html`<a href=${href(['jobs', job.parent_job])}>${job.parent_job}</a>`],
-    ['Dependent jobs', job.dependent_jobs?.map((child) => html`<a key=${child} href=${href(['jobs', child])}>${child}</a> `)],
     ['Metadata', Object.keys(details).length ? pairs(details) : ''],
     ['Usually takes', job.usual_seconds && span(job.usual_seconds * 1000)],
     ['Succeeded', tally(job.success_count, job.last_success)],
@@ -89,7 +92,7 @@ function tally(count, last) {
 }
 
 function NextFires({ job }) {
-  const { data, error } = useLoad((signal) => get(jobPath(job.name, 'next'), { count: 6 }, { signal }), [job.name, job.next, job.updated_at]);
+  const { data, error } = useLoad((signal) => get(jobPath(job.name, 'next'), { count: 4 }, { signal }), [job.name, job.next, job.updated_at]);
   const says = data?.description ?? '';
   const timed = /\d:\d\d/.test(says) && !says.includes(homeOf(job)); // a time of day means nothing without its zone
   return html`<${Card} title="Next fires" aside=${timed ? `${says} in ${homeOf(job)}` : says}>

@@ -12,9 +12,10 @@ export function JobWaiting({ job, beat, allows }) {
   const groups = useLoad((signal) => Promise.all(job.concurrency_groups.map((name) => get(`groups/${encodeURIComponent(name)}`, {}, { signal }))),
     [job.name, beat, job.concurrency_groups.join(',')]);
   const asked = triggers.data ?? [];
-  if (!asked.length && !groups.data?.length) return null;
+  const used = groups.data?.filter((group) => group.running_count || group.waiting_count) ?? [];
+  if (!asked.length && !used.length) return null;
   return html`<${Card} title="Waiting" flush><ul class="list">
-    ${groups.data?.map((group) => html`<${Group} key=${group.name} group=${group} />`)}
+    ${used.map((group) => html`<${Group} key=${group.name} group=${group} />`)}
     ${asked.map((trigger) => html`<${Asked} key=${trigger.run_id} job=${job} trigger=${trigger} mayRun=${allows('run')} reload=${triggers.reload} />`)}
   </ul><//>`;
 }
@@ -30,6 +31,6 @@ function Asked({ job, trigger, mayRun, reload }) {
     await attempt(() => ask('DELETE', jobPath(job.name, 'triggers', trigger.run_id)), 'The run was cancelled.');
     reload();
   };
-  return html`<li><span class="what">Due ${show(trigger.at, 'full', job.timezone)} <span class="muted">(${relative(trigger.at)}) by ${trigger.triggered_by}${trigger.trigger_description ? `: ${trigger.trigger_description}` : ''}</span></span>
+  return html`<li><span class="what">Due ${show(trigger.at, 'full', job.timezone)} <span class="muted">(${relative(trigger.at)}) by <bdi>${trigger.triggered_by}</bdi>${trigger.trigger_description && html`: <bdi>${trigger.trigger_description}</bdi>`}</span></span>
     ${mayRun && html`<button type="button" class="button" onClick=${cancel}>Cancel</button>`}</li>`;
 }
