@@ -2915,6 +2915,97 @@ paths:
         "413": {$ref: "#/components/responses/TooLarge"}
         "421": {$ref: "#/components/responses/Misdirected"}
 
+  /v1/search:
+    get:
+      tags: [jobs]
+      operationId: searchJobs
+      x-needs: view
+      summary: The jobs that fit some words best.
+      description: |
+        It finds the same jobs as `GET /v1/jobs?search=`. First come those whose name or display name is the text, then those where it
+        begins with it, then those where it has all the words.
+      parameters:
+        - {name: search, in: query, schema: {type: string}, description: "Words that a job must all have, in any case."}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 100, default: 10}}
+      responses:
+        "200":
+          description: The jobs, the best first.
+          headers:
+            X-Total-Count: {description: How many jobs have the words., schema: {type: integer}}
+          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/Job"}}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+
+  /v1/views:
+    get:
+      tags: [cluster]
+      operationId: views
+      x-needs: view
+      summary: The views of the dashboard that are saved for everybody, by name. Those of a job that your roles don't show are left out.
+      responses:
+        "200":
+          description: The views.
+          content: {application/json: {schema: {type: array, items: {$ref: "#/components/schemas/SavedView"}}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+
+  /v1/views/{view}:
+    parameters:
+      - name: view
+        in: path
+        required: true
+        description: Any visible characters except the slash, and spaces between them.
+        schema: {type: string, minLength: 1, maxLength: 64}
+    put:
+      tags: [cluster]
+      operationId: putView
+      x-needs: edit-all
+      summary: Save a view of the dashboard for everybody, or change its address. There can be 50.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [address]
+              properties:
+                address: {type: string, pattern: "^#/[!-~]*$", maxLength: 2000, description: "What follows `/ui/`, such as `#/jobs?status=outage`."}
+      responses:
+        "200":
+          description: The view, as changed.
+          content: {application/json: {schema: {$ref: "#/components/schemas/SavedView"}}}
+        "201":
+          description: The new view.
+          content: {application/json: {schema: {$ref: "#/components/schemas/SavedView"}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/Full"}
+    delete:
+      tags: [cluster]
+      operationId: deleteView
+      x-needs: edit-all
+      summary: Delete a saved view.
+      responses:
+        "200":
+          description: The view as it was.
+          content: {application/json: {schema: {$ref: "#/components/schemas/SavedView"}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
   /v1/secrets:
     get:
       tags: [jobs]
@@ -6457,7 +6548,7 @@ components:
     ObjectKind:
       type: string
       enum: [job, run, backfill, link, ping, calendar, group, channel, silence, node, scheduling, settings, keyring, role, token, session,
-        secret]
+        secret, view]
     Outage:
       type: object
       description: A job that does not work.
@@ -6762,6 +6853,15 @@ components:
         executions:
           type: array
           items: {$ref: '#/components/schemas/Execution'}
+    SavedView:
+      type: object
+      description: A view of the dashboard that is saved for everybody.
+      required: [name, address, updated_at, updated_by]
+      properties:
+        name: {type: string}
+        address: {type: string, description: 'What follows `/ui/`, such as `#/jobs?status=outage`.'}
+        updated_at: {type: string, format: date-time}
+        updated_by: {type: string}
     Secret:
       type: object
       description: A secret of jobs, without its value.

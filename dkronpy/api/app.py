@@ -33,6 +33,7 @@ from dkronpy.api.groups import GroupRoutes
 from dkronpy.api.history import HistoryRoutes, RetentionRoutes
 from dkronpy.api.imports import ImportRoutes
 from dkronpy.api.job_json import JobJson
+from dkronpy.api.job_search import JobSearchRoutes
 from dkronpy.api.jobs import JobRoutes
 from dkronpy.api.joining import JoiningRoutes
 from dkronpy.api.last_day import LastDay
@@ -50,6 +51,7 @@ from dkronpy.api.refresh import RefreshRoutes
 from dkronpy.api.requests import MAX_BODY
 from dkronpy.api.restore import RestoreRoutes
 from dkronpy.api.runs import RunRoutes, TriggerRoutes
+from dkronpy.api.saved_views import SavedViewRoutes
 from dkronpy.api.schedules import HeatmapRoutes, ScheduleRoutes, ZoneRoutes
 from dkronpy.api.secrets import SecretRoutes
 from dkronpy.api.servers import ServerRoutes
@@ -89,6 +91,8 @@ def build(services: Services, job_json: JobJson) -> web.Application:
     for resource in (
         JobRoutes(context),
         FolderRoutes(context),
+        JobSearchRoutes(context),
+        SavedViewRoutes(context),
         ZoneRoutes(context),
         ExecutionRoutes(context),
         RunRoutes(context),

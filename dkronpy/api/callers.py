@@ -157,6 +157,7 @@ _KINDS: Final = {
     "tokens": (ObjectKind.TOKEN, "token"),
     "unpause": (ObjectKind.SCHEDULING, ""),
     "untagged": (ObjectKind.SETTINGS, ""),
+    "views": (ObjectKind.VIEW, "view"),
 }
 """By the path's subject: what the request is about, and the part that names it. All others are
 about jobs."""

@@ -19,6 +19,7 @@ from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.moves import Moves
 from dkronpy.catalog.output_feed import OutputFeed
 from dkronpy.catalog.requests import Backfills, Links, Requests
+from dkronpy.catalog.saved_views import SavedViews
 from dkronpy.catalog.secrets import JobSecrets, Sealing
 from dkronpy.catalog.silences import Silences
 from dkronpy.catalog.standby import Pairings
@@ -66,6 +67,7 @@ class Catalog:
         self.groups = ConcurrencyGroups(store, mirror, now)
         self.channels = Channels(store, mirror, now, sealing)
         self.secrets = JobSecrets(store, mirror, now, sealing)
+        self.views = SavedViews(store, mirror, now)
         self.roles = Roles(store, mirror, now)
         self.tokens = Tokens(store, mirror, now)
         self.sessions = WebSessions(store, mirror, now)

@@ -38,6 +38,7 @@ from dkronpy.model.records import (
     SourceRecord,
     TriggerRecord,
 )
+from dkronpy.model.saved_view import ViewRecord
 from dkronpy.model.silence import Silence
 from dkronpy.model.standby import Pairing
 from dkronpy.model.takeover import Takeover
@@ -201,6 +202,7 @@ class Keys:
         self.executor = Named(root, "executors", Description)
         self.notification = Named(root, "notifications", Notification)
         self.silence = Named(root, "silences", Silence)
+        self.view = Quoted(root, "views", ViewRecord)
         self.alarm = Quoted(root, "alarms", Alarm)
         self.absences = Quoted(root, "absences", Absences)
         self.growth = Single(root, "growth", Growth)

@@ -117,6 +117,7 @@ class Mirror:
         """By id. Ids sort by the time when they were made."""
         self.silences = self.table(keys.silence)
         """By id. The leader deletes those that have ended."""
+        self.views = self.table(keys.view)
         self.alarms = self.table(keys.alarm)
         self.activity = self.table(keys.audit_entry)
         """By id. Ids sort by the time of the entry."""

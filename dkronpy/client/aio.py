@@ -51,6 +51,7 @@ if TYPE_CHECKING:
         Retention,
         Role,
         RunResult,
+        SavedView,
         Secret,
         Session,
         Silence,
@@ -113,6 +114,10 @@ class AsyncClient:
     async def jobs(self, query: Mapping[str, str] | None = None) -> list[Job]:
         """Return all jobs. `query` filters and sorts them: `search`, `status`, `disabled`, `tags[k]`, `_sort`, …"""
         return await self._ask("GET", "/v1/jobs", query=query)
+
+    async def search(self, words: str, limit: int = 10) -> list[Job]:
+        """Return the jobs that have all these words, the best first."""
+        return await self._ask("GET", "/v1/search", query={"search": words, "limit": str(limit)})
 
     async def folders(self, by: str, query: Mapping[str, str] | None = None) -> list[Folder]:
         """Return the folders into which jobs can be sorted `by` their `name`, `owner`, `tag`, `group`, `calendar` or
@@ -373,6 +378,16 @@ class AsyncClient:
         servers defines it."""
         query = {"take": "true"} if take else None
         return await self._ask("DELETE", f"/v1/groups/{quote(name, safe='')}", query=query)
+
+    async def views(self) -> list[SavedView]:
+        return await self._ask("GET", "/v1/views")
+
+    async def put_view(self, name: str, address: str) -> SavedView:
+        """Save an address of the dashboard, such as `#/jobs?status=outage`, for everybody."""
+        return await self._ask("PUT", f"/v1/views/{quote(name, safe='')}", body={"address": address})
+
+    async def delete_view(self, name: str) -> SavedView:
+        return await self._ask("DELETE", f"/v1/views/{quote(name, safe='')}")
 
     async def calendars(self) -> list[Calendar]:
         return await self._ask("GET", "/v1/calendars")

@@ -50,6 +50,7 @@ if TYPE_CHECKING:
         Retention,
         Role,
         RunResult,
+        SavedView,
         Secret,
         Session,
         Silence,
@@ -115,6 +116,10 @@ class Client:
     def jobs(self, query: Mapping[str, str] | None = None) -> list[Job]:
         """Return all jobs. `query` filters and sorts them: `search`, `status`, `disabled`, `tags[k]`, `_sort`, …"""
         return self._ask("GET", "/v1/jobs", query=query)
+
+    def search(self, words: str, limit: int = 10) -> list[Job]:
+        """Return the jobs that have all these words, the best first."""
+        return self._ask("GET", "/v1/search", query={"search": words, "limit": str(limit)})
 
     def folders(self, by: str, query: Mapping[str, str] | None = None) -> list[Folder]:
         """Return the folders into which jobs can be sorted `by` their `name`, `owner`, `tag`, `group`, `calendar` or
@@ -375,6 +380,18 @@ class Client:
         servers defines it."""
         query = {"take": "true"} if take else None
         return self._ask("DELETE", f"/v1/groups/{quote(name, safe='')}", query=query)
+
+    # saved views of the dashboard
+
+    def views(self) -> list[SavedView]:
+        return self._ask("GET", "/v1/views")
+
+    def put_view(self, name: str, address: str) -> SavedView:
+        """Save an address of the dashboard, such as `#/jobs?status=outage`, for everybody."""
+        return self._ask("PUT", f"/v1/views/{quote(name, safe='')}", body={"address": address})
+
+    def delete_view(self, name: str) -> SavedView:
+        return self._ask("DELETE", f"/v1/views/{quote(name, safe='')}")
 
     # calendars
 

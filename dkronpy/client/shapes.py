@@ -915,6 +915,16 @@ class RunResult(TypedDict):
     executions: list[Execution]
 
 
+class SavedView(TypedDict):
+    """A view of the dashboard that is saved for everybody."""
+
+    name: str
+    address: str
+    """What follows `/ui/`, such as `#/jobs?status=outage`."""
+    updated_at: str
+    updated_by: str
+
+
 class Secret(TypedDict):
     """A secret of jobs, without its value."""
 

@@ -83,6 +83,8 @@ class ObjectKind(StrEnum):
     TOKEN = "token"
     SESSION = "session"
     SECRET = "secret"
+    VIEW = "view"
+    """A view of the dashboard that is saved for everybody."""
 
 
 class AuditEntry(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

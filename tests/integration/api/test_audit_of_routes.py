@@ -90,6 +90,8 @@ STEPS: list[tuple[str, str, str, Any, tuple[str, str, str]]] = [
     ("deleteJob", "DELETE", "/v1/jobs/b", None, ("deleted", "job", "b")),
     ("defineGroup", "PUT", "/v1/groups/db", {"max": 2}, ("created", "group", "db")),
     ("undefineGroup", "DELETE", "/v1/groups/db", None, ("deleted", "group", "db")),
+    ("putView", "PUT", "/v1/views/Mine", {"address": "#/jobs"}, ("created", "view", "Mine")),
+    ("deleteView", "DELETE", "/v1/views/Mine", None, ("deleted", "view", "Mine")),
     ("putCalendar", "PUT", "/v1/calendars/off", {"days": ["2026-12-24"]}, ("created", "calendar", "off")),
     ("deleteCalendar", "DELETE", "/v1/calendars/off", None, ("deleted", "calendar", "off")),
     ("putChannel", "PUT", "/v1/channels/ops", HOOK, ("created", "channel", "ops")),

@@ -38,6 +38,7 @@ const KINDS = {
   token: ['Token', 'Tokens'],
   session: ['Session of', 'Sessions'],
   secret: ['Secret', 'Secrets'],
+  view: ['Saved view', 'Saved views'],
 };
 
 export function Activity() {
