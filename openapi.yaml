@@ -416,6 +416,26 @@ paths:
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
         "421": {$ref: "#/components/responses/Misdirected"}
 
+  /v1/nodes/{node}/impact:
+    parameters: [{$ref: "#/components/parameters/Node"}]
+    get:
+      tags: [cluster]
+      operationId: nodeImpact
+      x-needs: sign-in
+      summary: The jobs that have no node, or fewer, while this one is drained, down or gone.
+      parameters:
+        - {name: limit, in: query, description: Of each list., schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
+      responses:
+        "200":
+          description: The jobs. They are the same whether the node is in service or not.
+          content: {application/json: {schema: {$ref: "#/components/schemas/NodeImpact"}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+
   /v1/leader:
     get:
       tags: [cluster]
@@ -1318,6 +1338,7 @@ paths:
         Values that Dkron takes although they are invalid, such as null for an option, are ignored or amended, and named in `warnings`.
         With `If-Match` or `If-None-Match`, they are errors. The same holds for PUT and PATCH.
       parameters:
+        - {$ref: "#/components/parameters/IdempotencyKey"}
         - {$ref: "#/components/parameters/Take"}
         - {$ref: "#/components/parameters/RunOnCreate"}
         - {$ref: "#/components/parameters/IfMatch"}
@@ -1330,9 +1351,11 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
         "409": {$ref: "#/components/responses/Conflict"}
+        "410": {$ref: "#/components/responses/NoLongerThere"}
         "412": {$ref: "#/components/responses/PreconditionFailed"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "421": {$ref: "#/components/responses/Misdirected"}
+        "422": {$ref: "#/components/responses/KeyReused"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "507": {$ref: "#/components/responses/Full"}
     patch:
@@ -1341,6 +1364,7 @@ paths:
       x-needs: edit
       summary: Merge the body into the job that it names (RFC 7396), or create the job.
       parameters:
+        - {$ref: "#/components/parameters/IdempotencyKey"}
         - {$ref: "#/components/parameters/Take"}
         - {$ref: "#/components/parameters/IfMatch"}
         - {$ref: "#/components/parameters/IfNoneMatch"}
@@ -1353,9 +1377,11 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
         "409": {$ref: "#/components/responses/Conflict"}
+        "410": {$ref: "#/components/responses/NoLongerThere"}
         "412": {$ref: "#/components/responses/PreconditionFailed"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "421": {$ref: "#/components/responses/Misdirected"}
+        "422": {$ref: "#/components/responses/KeyReused"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "507": {$ref: "#/components/responses/Full"}
 
@@ -1439,6 +1465,7 @@ paths:
       x-needs: edit
       summary: Create or replace the job. The body must not contain another name.
       parameters:
+        - {$ref: "#/components/parameters/IdempotencyKey"}
         - {$ref: "#/components/parameters/Take"}
         - {$ref: "#/components/parameters/RunOnCreate"}
         - {$ref: "#/components/parameters/IfMatch"}
@@ -1452,9 +1479,11 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
         "409": {$ref: "#/components/responses/Conflict"}
+        "410": {$ref: "#/components/responses/NoLongerThere"}
         "412": {$ref: "#/components/responses/PreconditionFailed"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "421": {$ref: "#/components/responses/Misdirected"}
+        "422": {$ref: "#/components/responses/KeyReused"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "507": {$ref: "#/components/responses/Full"}
     patch:
@@ -1463,6 +1492,7 @@ paths:
       x-needs: edit
       summary: Merge the body into the job (RFC 7396). null resets a field to its default.
       parameters:
+        - {$ref: "#/components/parameters/IdempotencyKey"}
         - {$ref: "#/components/parameters/Take"}
         - {$ref: "#/components/parameters/IfMatch"}
         - {$ref: "#/components/parameters/IfNoneMatch"}
@@ -1475,9 +1505,11 @@ paths:
         "404": {$ref: "#/components/responses/NotFound"}
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
         "409": {$ref: "#/components/responses/Conflict"}
+        "410": {$ref: "#/components/responses/NoLongerThere"}
         "412": {$ref: "#/components/responses/PreconditionFailed"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "421": {$ref: "#/components/responses/Misdirected"}
+        "422": {$ref: "#/components/responses/KeyReused"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "507": {$ref: "#/components/responses/Full"}
     delete:
@@ -1507,6 +1539,7 @@ paths:
       operationId: runJobShort
       x-needs: run
       summary: Same as `/v1/jobs/{job}/run`.
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody: {$ref: "#/components/requestBodies/Run"}
       responses: &runResponses
         "200":
@@ -1528,8 +1561,10 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "410": {$ref: "#/components/responses/NoLongerThere"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "421": {$ref: "#/components/responses/Misdirected"}
+        "422": {$ref: "#/components/responses/KeyReused"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "507": {$ref: "#/components/responses/Full"}
 
@@ -1540,6 +1575,7 @@ paths:
       operationId: runJob
       x-needs: run
       summary: Run the job now, even if it is disabled, or at a later time. Returns before the run has started.
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody: {$ref: "#/components/requestBodies/Run"}
       responses: *runResponses
 
@@ -1756,6 +1792,7 @@ paths:
       operationId: askBackfill
       x-needs: run
       summary: Start a backfill, which runs past fires of the job's current schedule. The job may be disabled. Returns at once.
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody:
         required: true
         content:
@@ -1789,8 +1826,10 @@ paths:
         "404": {$ref: "#/components/responses/NotFound"}
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
         "409": {$ref: "#/components/responses/Conflict"}
+        "410": {$ref: "#/components/responses/NoLongerThere"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "421": {$ref: "#/components/responses/Misdirected"}
+        "422": {$ref: "#/components/responses/KeyReused"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "507": {$ref: "#/components/responses/Full"}
     delete:
@@ -2001,6 +2040,7 @@ paths:
       operationId: createLink
       x-needs: edit
       summary: Create a link that runs the job without a token until it expires or is revoked.
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody:
         content:
           application/json:
@@ -2038,8 +2078,10 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "410": {$ref: "#/components/responses/NoLongerThere"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "421": {$ref: "#/components/responses/Misdirected"}
+        "422": {$ref: "#/components/responses/KeyReused"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "507": {$ref: "#/components/responses/Full"}
 
@@ -2102,6 +2144,7 @@ paths:
       x-needs: nothing
       summary: Run the link's job. Needs no token, and ignores the body.
       security: [{}]
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       responses:
         "200":
           description: The trigger is stored.
@@ -2111,7 +2154,9 @@ paths:
         "404": {$ref: "#/components/responses/NotFound"}
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
         "410": {$ref: "#/components/responses/Gone"}
+        "413": {$ref: "#/components/responses/TooLarge"}
         "421": {$ref: "#/components/responses/Misdirected"}
+        "422": {$ref: "#/components/responses/KeyReused"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "507": {$ref: "#/components/responses/Full"}
 
@@ -2123,17 +2168,22 @@ paths:
       x-needs: edit
       summary: Disable an enabled job, or enable a disabled one.
       parameters:
+        - {$ref: "#/components/parameters/IdempotencyKey"}
         - {$ref: "#/components/parameters/IfMatch"}
         - {$ref: "#/components/parameters/IfNoneMatch"}
       responses:
         "200": {$ref: "#/components/responses/JobWritten"}
+        "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
         "409": {$ref: "#/components/responses/Conflict"}
+        "410": {$ref: "#/components/responses/NoLongerThere"}
         "412": {$ref: "#/components/responses/PreconditionFailed"}
+        "413": {$ref: "#/components/responses/TooLarge"}
         "421": {$ref: "#/components/responses/Misdirected"}
+        "422": {$ref: "#/components/responses/KeyReused"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "507": {$ref: "#/components/responses/Full"}
 
@@ -3249,6 +3299,7 @@ paths:
       description: >-
         The caller must be allowed to run every job that the silence can cover: all jobs, if it names none.
         When it ends, people are told what is still broken. A cluster has at most 1,000 silences.
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody:
         required: true
         content:
@@ -3287,8 +3338,10 @@ paths:
         "403": {$ref: "#/components/responses/Forbidden"}
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
         "409": {$ref: "#/components/responses/Conflict"}
+        "410": {$ref: "#/components/responses/NoLongerThere"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "421": {$ref: "#/components/responses/Misdirected"}
+        "422": {$ref: "#/components/responses/KeyReused"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "507": {$ref: "#/components/responses/Full"}
 
@@ -3320,6 +3373,7 @@ paths:
       operationId: acknowledge
       x-needs: run
       summary: Take the failure of a job that is broken or flaps, also from somebody else. Reminders and escalations stop.
+      parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody:
         content:
           application/json:
@@ -3339,8 +3393,10 @@ paths:
         "404": {$ref: "#/components/responses/NotFound"}
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
         "409": {$ref: "#/components/responses/Conflict"}
+        "410": {$ref: "#/components/responses/NoLongerThere"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "421": {$ref: "#/components/responses/Misdirected"}
+        "422": {$ref: "#/components/responses/KeyReused"}
         "503": {$ref: "#/components/responses/Unavailable"}
         "507": {$ref: "#/components/responses/Full"}
     delete:
@@ -3772,6 +3828,15 @@ components:
       required: true
       description: The execution's id, `{group}-{attempt}-{node}`, or its `external_id`.
       schema: {type: string, minLength: 1}
+    IdempotencyKey:
+      name: Idempotency-Key
+      in: header
+      description: |
+        A text of your choice, such as a UUID, with or without quotes. If you send the same request with the same key within 24 hours, to any server,
+        it has no second effect. The response then has the header `Idempotent-Replayed: true`, the first status, and the same run, backfill, link or
+        silence. It shows them and the job as they are now, without warnings. A request that is refused or changes nothing does not use up its key.
+        Each caller and each signed link has its own keys, and keeps the newest 50,000. Routes that don't list this header ignore it.
+      schema: {type: string, minLength: 1, maxLength: 255, pattern: "^[ -~]+$"}
     IfMatch:
       name: If-Match
       in: header
@@ -3935,6 +4000,12 @@ components:
     BadRequest:
       description: The body is not JSON, or a value is not allowed.
       content: &problem {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
+    NoLongerThere:
+      description: The request with this `Idempotency-Key` has been carried out, but its job, backfill, link or silence no longer exists.
+      content: *problem
+    KeyReused:
+      description: The `Idempotency-Key` was used for another method, URL or body.
+      content: *problem
     Unauthorized:
       description: A token is needed.
       headers: {WWW-Authenticate: {required: true, schema: {type: string}}}
@@ -6192,6 +6263,14 @@ components:
           type: array
           items: {type: integer, format: int64, nullable: true}
           description: How long after it was due each run started, in ms. Null for retries and for runs that the schedule did not start.
+    ImpactedJob:
+      type: object
+      description: A job that needs a node.
+      required: [name, next, wait]
+      properties:
+        name: {type: string}
+        next: {type: string, format: date-time, nullable: true, description: Its next fire.}
+        wait: {type: number, description: For how many seconds a run waits if all its nodes are drained or down. Then it is missed.}
     Imported:
       type: object
       description: How many executions were stored.
@@ -6480,6 +6559,22 @@ components:
           nullable: true
         running: {type: integer, description: Executions that run on it.}
         ordered: {type: integer, description: Executions that were ordered and have not started.}
+    NodeImpact:
+      type: object
+      description: The jobs that lack nodes without a node, if all others stay as they are. Those that are due first come first. Disabled
+        jobs and shadows don't count.
+      required: [no_node, no_node_total, fewer_nodes, fewer_nodes_total]
+      properties:
+        no_node:
+          type: array
+          items: {$ref: '#/components/schemas/ImpactedJob'}
+          description: Jobs that no other node can run.
+        no_node_total: {type: integer}
+        fewer_nodes:
+          type: array
+          items: {$ref: '#/components/schemas/ImpactedJob'}
+          description: Jobs that run on fewer nodes than their tags ask for.
+        fewer_nodes_total: {type: integer}
     NodeWithJobs:
       type: object
       description: A node, and the jobs that can run on it.

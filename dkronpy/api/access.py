@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
@@ -65,8 +66,9 @@ def needs(need: Need) -> Callable[[_Handler], _Handler]:
     return declare
 
 
-def need_of(handler: object) -> Need | None:
+def need_of(handler: Callable[..., object]) -> Need | None:
     """Return what a handler has declared."""
+    handler = inspect.unwrap(handler)
     return _NEEDS.get(getattr(handler, "__func__", handler))
 
 

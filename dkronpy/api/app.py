@@ -40,6 +40,7 @@ from dkronpy.api.last_day import LastDay
 from dkronpy.api.links import LinkRoutes, is_use
 from dkronpy.api.monitoring import HealthRoutes, MetricsRoutes
 from dkronpy.api.moves import MoveRoutes
+from dkronpy.api.node_impact import NodeImpactRoutes
 from dkronpy.api.nodes import ExecutorRoutes, NodeRoutes, SourceRoutes
 from dkronpy.api.notifications import NotificationRoutes
 from dkronpy.api.openapi import DocumentRoutes
@@ -139,6 +140,7 @@ def build(services: Services, job_json: JobJson) -> web.Application:
         PeriodRoutes(context, last_days),
         HistoryRoutes(context),
         NodeRoutes(context),
+        NodeImpactRoutes(context),
         ExecutorRoutes(context),
         NotificationRoutes(context),
         RecipientRoutes(context),

@@ -45,10 +45,15 @@ _PRIVATE_NAME: Final = re.compile(r"[a-z0-9_-]+|(?:[a-z0-9_-]+\.)+(?:svc|interna
 _SAFE: Final = frozenset({"GET", "HEAD"})
 _ALLOWED: Final = {
     "Access-Control-Allow-Methods": "GET, HEAD, POST, PUT, PATCH, DELETE",
-    "Access-Control-Allow-Headers": "Authorization, Content-Type, If-Match, If-None-Match, Last-Event-ID",
+    "Access-Control-Allow-Headers": (
+        "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID"
+    ),
     "Access-Control-Max-Age": "600",
 }
-_EXPOSED: Final = "ETag, Location, X-Next-Cursor, X-Output-Size, X-Output-Start, X-Stale-Since, X-Total-Count, X-Whom"
+_EXPOSED: Final = (
+    "ETag, Idempotent-Replayed, Location, X-Next-Cursor, X-Output-Size, X-Output-Start, X-Stale-Since, X-Total-Count, "
+    "X-Whom"
+)
 
 
 class Gate:

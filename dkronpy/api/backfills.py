@@ -14,6 +14,7 @@ from pydantic import Field
 from dkronpy.api.access import by, needs
 from dkronpy.api.answers import Problem, answer, invalid
 from dkronpy.api.context import Context
+from dkronpy.api.idempotency import gone, once
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import Timestamp, time_or_null
 from dkronpy.catalog.job_names import state_of
@@ -25,7 +26,7 @@ from dkronpy.model.document import Document
 from dkronpy.model.execution import OF_FIRES, Execution
 from dkronpy.model.fields import CHOICE, SpecError, Time, validated
 from dkronpy.model.job import Job
-from dkronpy.model.records import MAX_FIRES, Backfill, BackfillPolicy
+from dkronpy.model.records import MAX_FIRES, Backfill, BackfillPolicy, Deed
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND
 from dkronpy.model.unknown_fields import check_names
@@ -119,7 +120,7 @@ class BackfillRoutes:
         return [
             web.get("/v1/backfills", self.all),
             web.get("/v1/jobs/{job}/backfill", self.get),
-            web.post("/v1/jobs/{job}/backfill", self.ask),
+            web.post("/v1/jobs/{job}/backfill", once(self._context, self.ask, self._asked_again)),
             web.delete("/v1/jobs/{job}/backfill", self.cancel),
         ]
 
@@ -155,7 +156,6 @@ class BackfillRoutes:
                 )
             before = old.value.ranges(progress.started)
         choice = await self._choose(job.value, start, end, spec.policy, before, later=old is not None)
-        fires = [rfc3339(fire) for fire in choice.fires]
         wanted = Backfill(
             max(now, job.value.created, 0 if old is None else old.value.since + 1),
             by(request),
@@ -167,10 +167,21 @@ class BackfillRoutes:
             before,
         )
         if spec.dry_run or not choice.fires:
-            return answer(request, BackfillChoiceShape(fires, choice.left_out, None))
-        if not await self._services.catalog.backfills.put(wanted, job, there):
+            return answer(request, BackfillChoiceShape([*map(rfc3339, choice.fires)], choice.left_out, None))
+        left_out = {reason.value: count for reason, count in choice.left_out.items()}
+        if not await self._services.catalog.backfills.put(wanted, job, there, left_out):
             raise Problem(409, f"job {name!r}, or its backfill, has changed in the meantime: try again")
-        chosen = BackfillChoiceShape(fires, choice.left_out, self._shape(name, wanted))
+        return self._asked(request, name, wanted, choice.left_out)
+
+    def _asked_again(self, request: web.Request, deed: Deed) -> web.Response:
+        stored = self._mirror.backfills.get(deed.job)
+        if stored is None or str(stored.value.since) != deed.id:
+            raise gone("its backfill")
+        left_out = {LeftOut(reason): count for reason, count in deed.left_out.items()}
+        return self._asked(request, deed.job, stored.value, left_out)
+
+    def _asked(self, request: web.Request, name: str, backfill: Backfill, left_out: dict[LeftOut, int]) -> web.Response:
+        chosen = BackfillChoiceShape([*map(rfc3339, backfill.fires)], left_out, self._shape(name, backfill))
         return answer(request, chosen, status=201, headers={"Location": request.path})
 
     @needs(Need.RUN)

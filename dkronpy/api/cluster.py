@@ -188,20 +188,20 @@ class ClusterRoutes:
 
     @needs(Need.ADMIN)
     async def drain(self, request: web.Request) -> web.Response:
-        member = self._member(request)
+        member = self._context.member(request.match_info["node"])
         await self._services.catalog.controls.drain(member.name, by=by(request))
         return answer(request, self._shape(member))
 
     @needs(Need.ADMIN)
     async def undrain(self, request: web.Request) -> web.Response:
-        member = self._member(request)
+        member = self._context.member(request.match_info["node"])
         await self._services.catalog.controls.undrain(member.name, by=by(request))
         return answer(request, self._shape(member))
 
     @needs(Need.ADMIN)
     async def dismiss(self, request: web.Request) -> web.Response:
         """Make any node leave the cluster, also one that has no API."""
-        member = self._member(request)
+        member = self._context.member(request.match_info["node"])
         own = member.name == self._services.settings().node_name
         if not (own or (member.alive and "rpc_addr" in member.tags)):
             raise Problem(409, f"{member.name} is not a running node: if it is gone, use dkron cluster remove")
@@ -211,13 +211,6 @@ class ClusterRoutes:
             raise Problem(409, f"{member.name} has not agreed to leave ({error}): stop its agent with TERM") from error
         self._services.catalog.auditor.note(by(request), Action.LEFT, ObjectKind.NODE, member.name)
         return answer(request, self._shape(member))
-
-    def _member(self, request: web.Request) -> Member:
-        name = request.match_info["node"]
-        for member in self._cluster.members():
-            if member.name == name:
-                return member
-        raise Problem(404, f"there is no node {name[:200]!r}: GET /v1/members lists them")
 
     @needs(Need.ADMIN)
     async def leave(self, request: web.Request) -> web.Response:

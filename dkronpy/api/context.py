@@ -9,7 +9,7 @@ from typing import Protocol
 from aiohttp import web
 
 from dkronpy.api.access import Visibilities, Visibility, caller
-from dkronpy.api.answers import no_job
+from dkronpy.api.answers import Problem, no_job
 from dkronpy.api.execution_reader import ExecutionReader
 from dkronpy.api.job_json import JobJson
 from dkronpy.api.streams import Streams
@@ -156,6 +156,13 @@ class Context:
     def job_body(self, request: web.Request, job: Versioned[Job]) -> bytes:
         """Return the JSON of a job as the request's caller may see it."""
         return self.job_json.body(job, self.visibility(request).hidden_relatives(job.value.name))
+
+    def member(self, name: str) -> Member:
+        """Return the node of that name. Raises Problem 404."""
+        for member in self.services.cluster.members():
+            if member.name == name:
+                return member
+        raise Problem(404, f"there is no node {name[:200]!r}: GET /v1/nodes lists them")
 
     def job(self, name: str) -> Versioned[Job]:
         """Return the job of that name. Raises Problem 404."""

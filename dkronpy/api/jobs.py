@@ -16,6 +16,7 @@ from dkronpy.api.answers import FieldError, answer_bytes, encode, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.definitions import checked_job, merged, name_in, names_shadow, warnings_of
 from dkronpy.api.folders import folders_by, selected
+from dkronpy.api.idempotency import gone, once
 from dkronpy.api.job_json import NEVER, unhurried
 from dkronpy.api.requests import (
     as_object,
@@ -38,7 +39,7 @@ from dkronpy.model.fields import SpecError
 from dkronpy.model.job import Job
 from dkronpy.model.lenient_options import Notes
 from dkronpy.model.parameter import given
-from dkronpy.model.records import TriggerRecord
+from dkronpy.model.records import Deed, TriggerRecord
 from dkronpy.model.requests import TriggerSpec, parse_trigger, to_trigger
 from dkronpy.model.unknown_fields import MAX_FOUND, unknown_fields
 from dkronpy.planning.leniency import lenient, with_plain_keys
@@ -57,17 +58,19 @@ class JobRoutes:
         self._now = context.services.now
 
     def routes(self) -> list[web.RouteDef]:
+        written = partial(once, self._context, again=self._written_again)
+        run = once(self._context, self.run, self._run_again)
         return [
             web.get("/v1/jobs/{job}", self.get),
             web.get("/v1/jobs", self.all),
-            web.post("/v1/jobs", self.create),
-            web.patch("/v1/jobs", self.patch),
-            web.put("/v1/jobs/{job}", self.replace),
-            web.patch("/v1/jobs/{job}", self.patch),
+            web.post("/v1/jobs", once(self._context, self.create, partial(self._written_again, status=201))),
+            web.patch("/v1/jobs", written(self.patch)),
+            web.put("/v1/jobs/{job}", written(self.replace)),
+            web.patch("/v1/jobs/{job}", written(self.patch)),
             web.delete("/v1/jobs/{job}", self.delete),
-            web.post("/v1/jobs/{job}", self.run),
-            web.post("/v1/jobs/{job}/run", self.run),
-            web.post("/v1/jobs/{job}/toggle", self.toggle),
+            web.post("/v1/jobs/{job}", run),
+            web.post("/v1/jobs/{job}/run", run),
+            web.post("/v1/jobs/{job}/toggle", written(self.toggle)),
         ]
 
     @needs(Need.VIEW)
@@ -159,9 +162,27 @@ class JobRoutes:
 
         group = await self._context.services.catalog.requests.trigger(name, trigger)
         assert group is not None, "a trigger without conditions is always written"
-        body = _with_run(self._context.job_body(request, self._mirror.jobs.get(name, stored)), group)
-        body = _with_warnings(body, unknown_fields(TriggerSpec, data))
+        return self._ran(request, self._mirror.jobs.get(name, stored), group, unknown_fields(TriggerSpec, data))
+
+    def _ran(
+        self, request: web.Request, stored: Versioned[Job], group: int, warnings: Sequence[tuple[str, str]] = ()
+    ) -> web.Response:
+        body = _with_warnings(_with_run(self._context.job_body(request, stored), group), warnings)
         return answer_bytes(request, body, headers={"Location": request.path})
+
+    def _run_again(self, request: web.Request, deed: Deed) -> web.Response:
+        return self._ran(request, self._job_of(request, deed), int(deed.id))
+
+    def _written_again(self, request: web.Request, deed: Deed, status: int = 200) -> web.Response:
+        written = Written(self._job_of(request, deed), deed.created, int(deed.id) if deed.id else None)
+        return self._written(request, written, status=201 if deed.created else status)
+
+    def _job_of(self, request: web.Request, deed: Deed) -> Versioned[Job]:
+        """Raises Problem 410."""
+        stored = self._context.visibility(request).jobs.get(deed.job)
+        if stored is None:
+            raise gone(f"job {deed.job!r}")
+        return stored
 
     async def _put(self, request: web.Request, data: dict[str, Any], notes: Notes, *, status: int) -> web.Response:
         """Create or replace a job. Responds with 201 if it is new, and with `status` if it was replaced."""

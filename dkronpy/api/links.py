@@ -16,12 +16,14 @@ from msgspec import UNSET, UnsetType
 from dkronpy.api.access import by, check_environment, needs
 from dkronpy.api.answers import Problem, answer
 from dkronpy.api.context import Context
+from dkronpy.api.idempotency import gone, once
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import RunShape, Timestamp, time_or_null, triggered
 from dkronpy.catalog.requests import LinkExpired, LinkNotFound
 from dkronpy.model.access import Need
 from dkronpy.model.credentials import Link
 from dkronpy.model.fields import validated
+from dkronpy.model.records import Deed
 from dkronpy.model.requests import LinkSpec
 from dkronpy.model.times import rfc3339
 
@@ -81,10 +83,10 @@ class LinkRoutes:
         return [
             web.get("/v1/links", self.of_all),
             web.get("/v1/jobs/{job}/links", self.of_job),
-            web.post("/v1/jobs/{job}/links", self.create),
+            web.post("/v1/jobs/{job}/links", once(self._context, self.create, self._created_again)),
             web.delete("/v1/jobs/{job}/links/{link}", self.revoke),
             web.get(USE, self.ask),
-            web.post(USE, self.use),
+            web.post(USE, once(self._context, self.use, _used)),
         ]
 
     @needs(Need.VIEW)
@@ -106,8 +108,16 @@ class LinkRoutes:
         spec = validated(LinkSpec, await json_object(request))
         check_environment(request, self._context.job(name).value, spec.env)
         usable = self._context.usable_secrets(request)
-        id, link, token = await self._links.create(name, spec, by=by(request), usable=usable)
-        path = f"/v1/links/{quote(name, safe='')}/{token}"
+        return self._created(request, name, *await self._links.create(name, spec, by=by(request), usable=usable))
+
+    def _created_again(self, request: web.Request, deed: Deed) -> web.Response:
+        stored = self._links.of(deed.job).get(deed.id)
+        if stored is None:
+            raise gone(f"link {deed.id}")
+        return self._created(request, deed.job, deed.id, stored.value)
+
+    def _created(self, request: web.Request, name: str, id: str, link: Link) -> web.Response:
+        path = f"/v1/links/{quote(name, safe='')}/{self._links.token(name, id, link)}"
         return answer(request, self._shape(name, id, link, path), status=201, headers=_PRIVATE)
 
     @needs(Need.EDIT)
@@ -143,7 +153,7 @@ class LinkRoutes:
             raise _problem(error) from None
         id, _, _ = request.match_info["token"].partition(".")
         log.info("a signed link has triggered a run", extra={"job": name, "link": id, "group": group})
-        return answer(request, UsedLinkShape(name, triggered(group)), headers=_PRIVATE)
+        return _used(request, Deed(name, str(group)))
 
     def _opened(self, name: str, request: web.Request) -> Link:
         try:
@@ -177,6 +187,10 @@ def is_use(request: web.Request) -> bool:
     """Whether the request uses a link. It needs no token, and its path is a secret."""
     resource = request.match_info.route.resource
     return resource is not None and resource.canonical in (USE, TAKE)
+
+
+def _used(request: web.Request, deed: Deed) -> web.Response:
+    return answer(request, UsedLinkShape(deed.job, triggered(int(deed.id))), headers=_PRIVATE)
 
 
 def _problem(error: LinkNotFound | LinkExpired) -> Problem:

@@ -79,11 +79,8 @@ class NodeRoutes:
     @needs(Need.SIGN_IN)
     async def get(self, request: web.Request) -> web.Response:
         """Return a node, and the jobs that can run on it."""
-        name = request.match_info["node"]
         limit = integer(request, "limit", 100, least=1, most=MAX_NAMES)
-        members = [member for member in self._cluster.members() if member.name == name]
-        if not members:
-            raise Problem(404, f"there is no node {name[:200]!r}: GET /v1/nodes lists them")
+        members = [self._context.member(request.match_info["node"])]
         there = self._open(members)
         fitting = [
             stored.value.name

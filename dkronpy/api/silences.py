@@ -10,11 +10,13 @@ from aiohttp import web
 from dkronpy.api.access import Visibility, by, check_silence, needs
 from dkronpy.api.answers import Problem, answer, no_job
 from dkronpy.api.context import Context
+from dkronpy.api.idempotency import gone, once
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import Timestamp, time_or_null
 from dkronpy.catalog.job_names import job_name
 from dkronpy.model.access import Need
 from dkronpy.model.fields import SpecError, validated
+from dkronpy.model.records import Deed
 from dkronpy.model.silence import Silence, SilenceSpec, TakeSpec, is_named
 from dkronpy.model.times import rfc3339
 from dkronpy.model.unknown_fields import unknown_fields
@@ -98,9 +100,9 @@ class SilenceRoutes:
     def routes(self) -> list[web.RouteDef]:
         return [
             web.get("/v1/silences", self.all),
-            web.post("/v1/silences", self.create),
+            web.post("/v1/silences", once(self._context, self.create, self._created_again)),
             web.delete("/v1/silences/{silence}", self.delete),
-            web.post("/v1/jobs/{job}/acknowledgement", self.take),
+            web.post("/v1/jobs/{job}/acknowledgement", once(self._context, self.take, self._created_again)),
             web.delete("/v1/jobs/{job}/acknowledgement", self.give_back),
         ]
 
@@ -147,6 +149,12 @@ class SilenceRoutes:
                 await self._silences.delete(id, by=by(request))
                 return self._answer(request, id, silence)
         raise Problem(404, f"nobody has taken a failure of job {name!r}")
+
+    def _created_again(self, request: web.Request, deed: Deed) -> web.Response:
+        stored = self._mirror.silences.get(deed.id)
+        if stored is None or not self._context.visibility(request).sees_silence(stored.value):
+            raise gone(f"silence {deed.id}")
+        return self._answer(request, deed.id, stored.value, status=201)
 
     def _answer(self, request: web.Request, id: str, silence: Silence, status: int = 200) -> web.Response:
         shape = silence_shape(id, silence, self._context.visibility(request), self._context.services.now())

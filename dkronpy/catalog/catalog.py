@@ -18,6 +18,7 @@ from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.moves import Moves
 from dkronpy.catalog.output_feed import OutputFeed
+from dkronpy.catalog.receipts import Receipts
 from dkronpy.catalog.requests import Backfills, Links, Requests
 from dkronpy.catalog.saved_views import SavedViews
 from dkronpy.catalog.secrets import JobSecrets, Sealing
@@ -56,6 +57,7 @@ class Catalog:
             store = ArchivedStore(store, mirror.keys, archive)
         self.jobs = Jobs(store, mirror, now)
         self.requests = Requests(store, mirror, now)
+        self.receipts = Receipts(store, mirror, now)
         self.backfills = Backfills(store, mirror, now)
         self.moves = Moves(store, mirror, now)
         self.comparisons = Comparisons(store, mirror, now, history, self.jobs)
@@ -83,6 +85,7 @@ class Catalog:
             needed(group, self.auditor.run(), "the audit entries")
             needed(group, self.sessions.uses.run(), "the uses of sessions")
             needed(group, self.tokens.uses.run(), "the uses of tokens")
+            needed(group, self.receipts.run(leading), "the deletion of old idempotency keys")
             needed(group, self._keep_sealed(leading), "the encryption with the newest key")
 
     async def seal_again(self, *, only_private: bool = False) -> None:

@@ -29,7 +29,7 @@ from dkronpy.model.dependency import LoopError
 from dkronpy.model.execution import Trigger
 from dkronpy.model.figures import Figures
 from dkronpy.model.job import Edit, Job, JobState
-from dkronpy.model.records import TriggerRecord
+from dkronpy.model.records import Deed, TriggerRecord
 from dkronpy.planning.counters import restored
 from dkronpy.store.contract import Delete, Guard, Operation, Put
 
@@ -156,7 +156,7 @@ class Jobs(Writer):
                 if await self._confirm(keys.job(name), current):
                     return Written(current, created=False)
                 continue
-            revision = await self._commit(guards, operations)
+            revision = await self._commit(guards, operations, Deed(name, str(group or ""), created=old is None))
             if revision is None:
                 continue
             if changed:

@@ -34,6 +34,7 @@ from dkronpy.model.records import (
     KillRecord,
     Lease,
     Pause,
+    Receipt,
     RunRecord,
     SourceRecord,
     TriggerRecord,
@@ -127,7 +128,7 @@ class Numbered(RecordKind[tuple[str, int], Record]):
 
 
 class Labelled(RecordKind[tuple[str, str], Record]):
-    """`KIND/JOB/LABEL`."""
+    """`KIND/JOB/LABEL`. Receipts have their caller in the place of the job."""
 
     def __call__(self, job: str, label: str) -> str:
         return f"{self._path}/{job}/{label}"
@@ -213,6 +214,7 @@ class Keys:
         self.comparison = Named(root, "comparisons", ComparisonRecord, mirrored=False)
         self.lease = Single(root, "lease", Lease, mirrored=False)
         self.file_mark = Quoted(root, "files", FileMark, mirrored=False)
+        self.receipt = Labelled(root, "receipts", Receipt, mirrored=False)
         self.kinds: dict[str, AnyKind] = {
             kind.name: kind for kind in vars(self).values() if isinstance(kind, RecordKind)
         }

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import secrets
-from collections.abc import Callable, Container, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -18,7 +18,7 @@ from dkronpy.model.execution import Execution, Trigger, execution_id
 from dkronpy.model.job import Job
 from dkronpy.model.order import Key
 from dkronpy.model.parameter import given
-from dkronpy.model.records import Backfill, Clear, KillRecord, TriggerRecord
+from dkronpy.model.records import Backfill, Clear, Deed, KillRecord, TriggerRecord
 from dkronpy.model.requests import LinkSpec, given_with
 from dkronpy.model.times import rfc3339
 from dkronpy.planning.triggers import requests
@@ -55,7 +55,7 @@ class Requests(Writer):
             key = self._keys.trigger(name, group)
             all_guards = [guard(self._keys.job(name), job), Guard(key, 0), *guards]
             operations = [Put(key, encode(record)), *beside, self._ran(name, group, record)]
-            if await self._commit(all_guards, operations) is not None:
+            if await self._commit(all_guards, operations, Deed(name, str(group))) is not None:
                 return group
             if guards:
                 return None
@@ -125,14 +125,17 @@ def _dated_after_job(record: TriggerRecord, job: Job) -> TriggerRecord:
 
 
 class Backfills(Writer):
-    async def put(self, wanted: Backfill, job: Versioned[Job], old: Versioned[Backfill] | None) -> bool:
+    async def put(
+        self, wanted: Backfill, job: Versioned[Job], old: Versioned[Backfill] | None, left_out: Mapping[str, int]
+    ) -> bool:
         """Start a backfill of a job. It replaces the record of the last one, which has ended. If the job or that record
-        has changed meanwhile, write nothing and return False."""
+        has changed meanwhile, write nothing and return False. `left_out` counts the other fires of its range."""
         name = job.value.name
         key = self._keys.backfill(name)
         audit = self._audit(wanted.by, Action.CREATED, ObjectKind.BACKFILL, name, detail=f"{len(wanted.fires)} fires")
         guards = [guard(self._keys.job(name), job), guard(key, old)]
-        return await self._commit(guards, [Put(key, encode(wanted)), audit]) is not None
+        deed = Deed(name, str(wanted.since), left_out=dict(left_out))
+        return await self._commit(guards, [Put(key, encode(wanted)), audit], deed) is not None
 
     async def cancel(self, name: str, *, by: str) -> Backfill | None:
         """Cancel a job's backfill, so that it starts no more fires, and return it; None if there is none. Cancelling it
@@ -183,9 +186,8 @@ class Links(Writer):
         current = self._mirror.jobs.get(job)
         return current is not None and link.since >= current.value.created
 
-    async def create(self, job: str, spec: LinkSpec, *, by: str, usable: Container[str] = ()) -> tuple[str, Link, str]:
-        """Make a link. Return its id, its record and its token, which can't be read again later. Its environment may
-        only name the `usable` secrets.
+    async def create(self, job: str, spec: LinkSpec, *, by: str, usable: Container[str] = ()) -> tuple[str, Link]:
+        """Make a link. Return its id and its record. Its environment may only name the `usable` secrets.
 
         Raises JobNotFound, SpecError for wrong parameters, JobError if the job has too many links."""
         while True:
@@ -193,7 +195,7 @@ class Links(Writer):
             if current is None:
                 raise JobNotFound(job)
             env = given_with(usable, current.value.parameters, spec)
-            secret = await self.secret()
+            await self.secret()
             now = max(self._now(), current.value.since)
             old = [id for id, link in self._mirror.links.get(job, {}).items() if link.value.expires <= now][:_SWEPT]
             if len(self.of(job)) - len(old) >= MAX_LINKS:
@@ -204,8 +206,15 @@ class Links(Writer):
             operations: list[Operation] = [Put(key, encode(link))]
             operations += [Delete(self._keys.link(job, other)) for other in old]
             operations.append(self._audit(by, Action.CREATED, ObjectKind.LINK, job, detail=spec.description))
-            if await self._commit([guard(self._keys.job(job), current), Guard(key, 0)], operations) is not None:
-                return id, link, f"{id}.{signature(secret, job, id, link)}"
+            guards = [guard(self._keys.job(job), current), Guard(key, 0)]
+            if await self._commit(guards, operations, Deed(job, id)) is not None:
+                return id, link
+
+    def token(self, job: str, id: str, link: Link) -> str:
+        """Return the secret part of a link's path. Only who has created the link may learn it."""
+        secret = self._mirror.link_secret
+        assert secret is not None, "the first link has created the secret"
+        return f"{id}.{signature(secret.value, job, id, link)}"
 
     async def revoke(self, job: str, id: str, *, by: str) -> Link | None:
         """Delete a link and return it as it was; None if there is none."""

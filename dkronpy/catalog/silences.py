@@ -17,6 +17,7 @@ from dkronpy.model.credentials import TakeLink
 from dkronpy.model.fields import SpecError
 from dkronpy.model.job import JobState
 from dkronpy.model.notification import OWNER
+from dkronpy.model.records import Deed
 from dkronpy.model.silence import Silence, SilenceSpec, TakeSpec, is_named
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import DAY
@@ -147,7 +148,7 @@ class Silences(Writer):
                 Put(keys.lineage, f"{silence.since} {job}".encode()),
                 self._audit(silence.by, action, ObjectKind.SILENCE, job, detail=_summary(silence)),
             ]
-            if await self._commit(guards, operations) is not None:
+            if await self._commit(guards, operations, Deed(job, id)) is not None:
                 return id, silence
 
     def _unknown(self, silence: Silence, sees: Callable[[str], bool]) -> Iterator[tuple[str, str]]:

@@ -6,7 +6,7 @@ import random
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from contextvars import ContextVar
-from typing import Any, ClassVar, Final, Generic, Self, TypeVar
+from typing import Any, ClassVar, Final, Generic, NamedTuple, Self, TypeVar
 
 import msgspec
 
@@ -14,7 +14,7 @@ from dkronpy.catalog.keys import RecordKind, encode
 from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.model.activity import MAX_DETAIL, Action, AuditEntry, ObjectKind, changed_fields
 from dkronpy.model.job import Edit, Job, JobState
-from dkronpy.model.records import ConcurrencyGroup
+from dkronpy.model.records import ConcurrencyGroup, Deed, Receipt
 from dkronpy.store.contract import Conflict, Delete, Guard, Operation, Put, Store
 
 # ---- Errors.
@@ -83,6 +83,10 @@ class EditConflict(JobError):
     """The job is not at the revision that the caller expects."""
 
 
+class AlreadyDone(JobError):
+    """Another request with the same Idempotency-Key has been carried out."""
+
+
 class Owned(JobError):
     """`what`, a job or a concurrency group, comes from a directory, so only changes there count. `command` takes it
     over."""
@@ -121,6 +125,17 @@ ORIGIN: Final = ContextVar("origin", default="")
 """The address from which the current request came."""
 
 
+class KeyedRequest(NamedTuple):
+    """A request with an Idempotency-Key: the `id` of its receipt, and the `digest` of its content."""
+
+    id: tuple[str, str]
+    digest: str
+
+
+KEYED: Final = ContextVar[KeyedRequest | None]("keyed", default=None)
+"""The current request, if it has such a key."""
+
+
 class Writer:
     """Base of the classes that write records of one keyspace. `now` gives ns since the epoch. Store errors pass
     through."""
@@ -157,12 +172,24 @@ class Writer:
             if await self._commit([guard(key, current)], operations) is not None:
                 return old, new
 
-    async def _commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int | None:
+    async def _commit(
+        self, guards: Sequence[Guard], operations: Sequence[Operation], deed: Deed | None = None
+    ) -> int | None:
         """Return the new revision once the mirror shows it. After a conflict, return None once the mirror shows what
-        collided."""
+        collided.
+
+        With a `deed`, the commit is the effect of the current request. If that has a key, the commit includes its
+        receipt, or raises AlreadyDone."""
+        receipt = None
+        if deed is not None and (keyed := KEYED.get()) is not None:
+            receipt = self._keys.receipt(*keyed.id)
+            guards = [Guard(receipt, 0), *guards]
+            operations = [*operations, Put(receipt, encode(Receipt(keyed.digest, self._now(), deed)))]
         try:
             revision = await self._store.commit(guards, operations)
         except Conflict as conflict:
+            if conflict.key == receipt:
+                raise AlreadyDone("", "a request with this Idempotency-Key has been carried out") from None
             entry = await self._store.get(conflict.key)
             await self._mirror.reached(0 if entry is None else entry.revision)
             return None

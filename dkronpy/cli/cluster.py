@@ -17,6 +17,7 @@ from dkronpy.cli.members import (
     named,
     remove_node,
 )
+from dkronpy.cli.node_impact import impact_notes
 from dkronpy.cli.output import Column, Field, Listing, pairs, state_style
 from dkronpy.cli.parser import add_command, add_group
 from dkronpy.cli.silences import silence_fields
@@ -229,14 +230,16 @@ def leave_cluster(context: Context, arguments: Namespace) -> Exit:
         client, member = listening_at(context, arguments.rpc_addr)
     elif arguments.node:
         member = named(client.members(), arguments.node)
-    if member is None:
-        client.leave()
-    elif is_server(member):
-        client_of(context, client, member).leave()  # servers of all releases take this
-    else:
-        client.leave(member["Name"])
-    name = client.url if member is None else member["Name"]
-    context.output.done({"left": name}, f"{name} is leaving the cluster.")
+    node = client.index()["agent"]["name"] if member is None else member["Name"]
+    with impact_notes(context, client, node, for_good=True):
+        if member is None:
+            client.leave()
+        elif is_server(member):
+            client_of(context, client, member).leave()  # servers of all releases take this
+        else:
+            client.leave(node)
+        name = client.url if member is None else node
+        context.output.done({"left": name}, f"{name} is leaving the cluster.")
     return Exit.OK
 
 

@@ -51,6 +51,7 @@ def main(argv: Sequence[str] | None = None) -> int:
 
 def _report(error: CommandError | ClientError) -> Exit:
     """Print an error, with a line for each invalid field. Returns its exit code."""
+    added: list[str] = getattr(error, "__notes__", [])
     match error:
         case CommandError():
             return _print(str(error), error.notes, error.exit_code)
@@ -64,12 +65,12 @@ def _report(error: CommandError | ClientError) -> Exit:
             if error.status in (401, 403):
                 notes.append("Set DKRON_API_TOKEN to a valid token whose roles allow this.")
             code = Exit.NOT_FOUND if isinstance(error, NotFound) else Exit.FAILED
-            return _print(message, notes, Exit.UNREACHABLE if isinstance(error, Unavailable) else code)
+            return _print(message, notes + added, Exit.UNREACHABLE if isinstance(error, Unavailable) else code)
         case Untrusted():
             return _print(str(error), (), Exit.UNREACHABLE)
         case _:
             note = "Is the server running? Set its address with --api or DKRON_API_URL."
-            return _print(str(error), [note], Exit.UNREACHABLE)
+            return _print(str(error), [note, *added], Exit.UNREACHABLE)
 
 
 def _print(message: str, notes: Sequence[str], code: Exit) -> Exit:

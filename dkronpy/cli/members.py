@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from dkronpy.cli.context import CommandError, Exit
+from dkronpy.cli.node_impact import impact_notes
 from dkronpy.client import DEFAULT_URL, Unreachable
 
 if TYPE_CHECKING:
@@ -52,8 +53,9 @@ def client_of(context: Context, known: Client, server: Member) -> Client:
 
 
 def remove_node(context: Context, client: Client, name: str) -> Exit:
-    client.remove_node(name)
-    context.output.done({"removed": name}, f"Removed {name} from the cluster.")
+    with impact_notes(context, client, name, for_good=True):
+        client.remove_node(name)
+        context.output.done({"removed": name}, f"Removed {name} from the cluster.")
     return Exit.OK
 
 

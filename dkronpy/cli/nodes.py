@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from dkronpy.cli.context import Exit
+from dkronpy.cli.node_impact import described, impact_notes
 from dkronpy.cli.output import Column, Listing, state_style
 from dkronpy.cli.parser import add_command, add_group
 from dkronpy.cli.silences import add_silencing
@@ -27,9 +28,10 @@ def add_commands(commands: Subcommands) -> None:
         drain_node,
         "stop sending runs to a node",
         more="Runs in flight continue, with their retries on that node. Lasts until `dkron node undrain`, even if the "
-        "node restarts.",
-        examples=["dkron node drain n2"],
+        "node restarts. Names the jobs that have no other node.",
+        examples=["dkron node drain n2 --dry-run", "dkron node drain n2"],
     )
+    drain.add_argument("--dry-run", action="store_true", help="only say which jobs would have no node, or fewer")
     undrain = add_command(group, "undrain", undrain_node, "send runs to a node again")
     for command in (drain, undrain):
         command.add_argument("node", metavar="NODE")
@@ -58,7 +60,16 @@ def list_nodes(context: Context, _arguments: Namespace) -> Exit:
 
 
 def drain_node(context: Context, arguments: Namespace) -> Exit:
-    context.output.done(context.client.drain(arguments.node), f"Drained node {arguments.node}: it gets no new runs.")
+    node = arguments.node
+    if arguments.dry_run:
+        impact = context.client.node_impact(node)
+        if context.output.form.structured:
+            context.output.data(impact)
+        else:
+            context.output.line("\n".join(described(context, node, impact)) or f"No job needs {node}.")
+        return Exit.OK
+    with impact_notes(context, context.client, node):
+        context.output.done(context.client.drain(node), f"Drained node {node}: it gets no new runs.")
     return Exit.OK
 
 

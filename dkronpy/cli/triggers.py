@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from argparse import ArgumentTypeError
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
@@ -12,6 +13,7 @@ from dkronpy.cli.logs import OPEN, follow_run
 from dkronpy.cli.output import Column, Listing, pairs, plain
 from dkronpy.cli.parser import add_command, add_group, add_pairs, count, when
 from dkronpy.cli.terminal import show_relative, show_time
+from dkronpy.client import Unavailable, Unreachable
 
 if TYPE_CHECKING:
     from argparse import ArgumentParser, Namespace
@@ -112,10 +114,22 @@ def _later(text: str) -> str:
     return time
 
 
+def _key(text: str) -> str:
+    if not (text.strip() and text.isascii() and text.isprintable()):
+        raise ArgumentTypeError("must be printable ASCII characters, such as deploy-1.2")
+    return text
+
+
 def _add_run_arguments(command: ArgumentParser) -> None:
     command.add_argument("name", metavar="JOB")
     add_pairs(command, "--env", "an environment variable for this run")
     add_pairs(command, "--param", "a parameter of the job", "NAME=VALUE")
+    command.add_argument(
+        "--idempotency-key",
+        type=_key,
+        metavar="KEY",
+        help="start no second run if the command is repeated with this key within 24 hours",
+    )
     until = command.add_mutually_exclusive_group()
     until.add_argument(
         "--follow",
@@ -152,7 +166,14 @@ def add_commands(commands: Subcommands) -> None:
 
 def run_job(context: Context, arguments: Namespace) -> int:
     more = {name: getattr(arguments, name, None) for name in ("at", "type", "description")}
-    group = context.client.run_job(arguments.name, dict(arguments.env), parameters=dict(arguments.param), **more)
+    key = arguments.idempotency_key or os.urandom(16).hex()
+    try:
+        group = context.client.run_job(
+            arguments.name, dict(arguments.env), parameters=dict(arguments.param), idempotency_key=key, **more
+        )
+    except (Unreachable, Unavailable) as error:
+        error.add_note(f"To try again without the risk of a second run, add --idempotency-key {key}")
+        raise
     if arguments.follow:
         return follow_to_end(context, arguments.name, group)
     if not arguments.wait:

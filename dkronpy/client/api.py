@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import json
+import os
 from typing import TYPE_CHECKING, Any, Final, Self
 from urllib.parse import quote
 
 from dkronpy.client.encoding import encoded
 from dkronpy.client.transport import Transport, Waiting
-from dkronpy.client.values import Chunk, Piece, Unavailable, Unreachable, certificates
+from dkronpy.client.values import Chunk, ClientError, Piece, Unavailable, Unreachable, certificates
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -42,6 +43,7 @@ if TYPE_CHECKING:
         Link,
         Member,
         Move,
+        NodeImpact,
         Notification,
         Notifier,
         Pause,
@@ -63,6 +65,10 @@ if TYPE_CHECKING:
     )
 
 DEFAULT_URL: Final = "http://127.0.0.1:8080"
+_REPEAT_AFTER: Final = (0.1, 1.0, 2.0)
+"""Seconds before each repetition of a request with an Idempotency-Key."""
+_BEFORE_KEYS: Final = frozenset({"0.1.0", "0.2.0"})
+"""The releases that ignore such a key."""
 
 
 class Client:
@@ -155,9 +161,9 @@ class Client:
         """Take over a job that a directory on the servers defines, so that the API can change it."""
         return self._ask("PATCH", _job(name), query={"take": "true"}, body={})
 
-    def toggle_job(self, name: str) -> Job:
+    def toggle_job(self, name: str, *, idempotency_key: str | None = None) -> Job:
         """Disable an enabled job, or enable a disabled one."""
-        return self._ask("POST", f"{_job(name)}/toggle")
+        return self._post_once(f"{_job(name)}/toggle", None, idempotency_key)
 
     def set_shadow(self, name: str, shadow: bool) -> Job:
         """Make a job a shadow, or let it run. Its old scheduler, if it has one, is not told."""
@@ -172,9 +178,12 @@ class Client:
         at: str | None = None,
         type: str | None = None,
         description: str | None = None,
+        idempotency_key: str | None = None,
     ) -> int:
         """Run a job now, or `at` a time (RFC 3339), optionally with environment variables and parameters. Return the
-        run's group at once, before the run has started; `wait` waits for its end."""
+        run's group at once, before the run has started; `wait` waits for its end.
+
+        Calls with the same `idempotency_key` start only one run, and return the same group."""
         given = {
             "env": dict(env) if env else None,
             "parameters": dict(parameters) if parameters else None,
@@ -183,7 +192,7 @@ class Client:
             "description": description,
         }
         body = {name: value for name, value in given.items() if value is not None}
-        answer = self._ask("POST", f"{_job(name)}/run", body=body or None)
+        answer = self._post_once(f"{_job(name)}/run", body or None, idempotency_key)
         return int(answer["run"]["group"])
 
     def wait(self, job: str, run: int | str, *, timeout: float | None = None) -> RunResult:
@@ -207,10 +216,12 @@ class Client:
         query = None if output else {"output_size_limit": "0"}
         return self._ask("GET", f"{_job(job)}/runs/{quote(str(run), safe='')}", query=query)
 
-    def ask_backfill(self, name: str, wanted: Mapping[str, Any]) -> BackfillAnswer:
+    def ask_backfill(
+        self, name: str, wanted: Mapping[str, Any], *, idempotency_key: str | None = None
+    ) -> BackfillAnswer:
         """Start a backfill with the fields `from`, `to`, `policy` and `parallel`. With `dry_run`, only return the fires
         that it would run."""
-        return self._ask("POST", f"{_job(name)}/backfill", body=wanted)
+        return self._post_once(f"{_job(name)}/backfill", wanted, idempotency_key)
 
     def comparisons(self, *, agreed_for: str = "") -> list[Comparison]:
         """Return how jobs compare with their old schedulers, the worst first. A job is green once they have agreed for
@@ -281,9 +292,9 @@ class Client:
         """Cancel a trigger whose run has not started, and return it."""
         return self._ask("DELETE", f"{_job(job)}/triggers/{quote(str(group), safe='')}")
 
-    def create_link(self, job: str, body: Mapping[str, Any]) -> Link:
+    def create_link(self, job: str, body: Mapping[str, Any], *, idempotency_key: str | None = None) -> Link:
         """Create a signed link. `body` has the fields of the route. Only this response contains the link's `path`."""
-        return self._ask("POST", f"{_job(job)}/links", body=body)
+        return self._post_once(f"{_job(job)}/links", body, idempotency_key)
 
     def links(self, job: str = "") -> list[Link]:
         """Return the signed links of one job, or of all jobs, without their paths."""
@@ -470,10 +481,10 @@ class Client:
         pattern."""
         return self._ask("GET", "/v1/silences", query={"job": job} if job else None)
 
-    def create_silence(self, body: Mapping[str, Any]) -> Silence:
+    def create_silence(self, body: Mapping[str, Any], *, idempotency_key: str | None = None) -> Silence:
         """Hold back messages. `body` may have `jobs`, `nodes`, `channels`, `for` or `until`, `until_success`, `windows`
         and `reason`."""
-        return self._ask("POST", "/v1/silences", body=body)
+        return self._post_once("/v1/silences", body, idempotency_key)
 
     def delete_silence(self, id: str) -> Silence:
         """End a silence, and return it as it was."""
@@ -657,6 +668,10 @@ class Client:
         """Return what the drill has shown; None until it is over. Then delete its `probe`."""
         return self._ask("GET", "/v1/drill")
 
+    def node_impact(self, node: str, *, limit: int = 100) -> NodeImpact:
+        """Return the jobs that have no node, or fewer, while this one is out of service."""
+        return self._ask("GET", f"/v1/nodes/{quote(node, safe='')}/impact", query={"limit": str(limit)})
+
     def drain(self, node: str) -> Member:
         """Drain a node, so that it gets no new runs."""
         return self._ask("POST", f"/v1/nodes/{quote(node, safe='')}/drain")
@@ -731,6 +746,27 @@ class Client:
     def follow_other(self) -> Standby:
         """Make this cluster stand by, and replace its jobs with those of the other one."""
         return self._ask("POST", "/v1/standby/follow")
+
+    def _post_once(self, path: str, body: Mapping[str, Any] | None, key: str | None) -> Any:
+        """Send a request with an Idempotency-Key, by default a new one. Repeat it if its outcome is unknown."""
+        headers = {"Idempotency-Key": os.urandom(16).hex() if key is None else key}
+        for pause in _REPEAT_AFTER:
+            try:
+                return self._ask("POST", path, body=body, headers=headers)
+            except (Unreachable, Unavailable):
+                if not self._honours_keys():
+                    raise
+            self._http.sleep(pause)
+        return self._ask("POST", path, body=body, headers=headers)
+
+    def _honours_keys(self) -> bool:
+        """Whether a server answers, and none is so old that it would carry out a repeated request again."""
+        try:
+            nodes = self._ask("GET", "/v1/nodes")
+        except ClientError:
+            return False
+        versions = {node["version"] for node in nodes if node["server"] and node["status"] != "left"}
+        return versions.isdisjoint(_BEFORE_KEYS)
 
     def _ask(self, method: str, path: str, **options: Any) -> Any:
         """Send a request and return the JSON of the response. `options` are those of the transport's `request`."""

@@ -763,6 +763,18 @@ class NearbyFire(TypedDict):
     explanation: str
 
 
+class NodeImpact(TypedDict):
+    """The jobs that lack nodes without a node, if all others stay as they are. Those that are due first come first.
+    Disabled jobs and shadows don't count."""
+
+    no_node: list[dict[str, Any]]
+    """Jobs that no other node can run."""
+    no_node_total: int
+    fewer_nodes: list[dict[str, Any]]
+    """Jobs that run on fewer nodes than their tags ask for."""
+    fewer_nodes_total: int
+
+
 class Notification(TypedDict):
     """A message to one channel."""
 

@@ -292,3 +292,26 @@ class BackfillProgress(msgspec.Struct, frozen=True, gc=False, omit_defaults=True
     since: int
     started: int = 0
     ended: int = 0
+
+
+# ---- What a request with an Idempotency-Key has done.
+
+
+class Deed(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """What is needed to answer a request again. It holds no secrets."""
+
+    job: str = ""
+    id: str = ""
+    """Of the run, backfill, link or silence that the request has made."""
+    created: bool = False
+    """Whether the job is new."""
+    left_out: dict[str, int] = {}
+    """The number of fires that a backfill leaves out, by reason."""
+
+
+class Receipt(msgspec.Struct, frozen=True, gc=False):
+    """The request with this `digest` was carried out `at` a time (ns)."""
+
+    digest: str
+    at: int
+    deed: Deed

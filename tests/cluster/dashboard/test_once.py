@@ -109,3 +109,41 @@ def test_other_buttons_and_text_take_fast_clicks(dashboard: Dashboard) -> None:
     enter(browser, repeated=False)
     enter(browser, repeated=True)
     assert browser.script("return pages") == 5
+
+
+def test_a_run_whose_answer_was_lost_is_not_started_again(dashboard: Dashboard) -> None:
+    browser = dashboard.browser
+    dashboard.job("lost", schedule="@manually", tags={"node": dashboard.server.name})
+    dashboard.open("/jobs/lost")
+    browser.find("button", "Run now")
+    browser.script(WATCH_WRITES + "gate = {then: (_, fail) => fail(new TypeError('no answer'))};")
+    browser.click("button", "Run now")
+    browser.shows("can’t be reached")
+    browser.script("gate = null")
+    browser.click("button", "Run now")
+    browser.until("location.hash.includes('/executions/')")
+    first, second = browser.script("return writes")
+    assert first == second
+    assert len(dashboard.server.call("GET", "/v1/activity?name=lost&action=ran")) == 1
+    dashboard.server.call("DELETE", "/v1/jobs/lost")
+
+
+def test_a_drain_says_what_it_stops(dashboard: Dashboard) -> None:
+    browser, name = dashboard.browser, dashboard.server.name
+    dashboard.job("only-there", schedule="@yearly", tags={"node": name}, catchup={"window": "2h"})
+    dashboard.open("/nodes")
+    browser.shows(f"Leader {dashboard.cluster.wait_for_leader().name} Epoch")
+    browser.click("a.opens", name)
+    browser.click("button", "Drain")
+    browser.find("dialog", "will have no node")
+    assert "waits 2 h" in browser.find("dialog tr", "only-there").text
+    assert browser.violations() == []
+    try:
+        Pointer(browser, "dialog button", "Drain anyway").click(1, 2)
+        browser.find("section[aria-label$='no node']", "only-there")
+        assert browser.violations() == []
+        browser.click("button", "Undrain")
+        browser.until("!document.querySelector('.impacted, dialog')")
+    finally:
+        dashboard.server.call("POST", f"/v1/nodes/{name}/undrain")
+        dashboard.server.call("DELETE", "/v1/jobs/only-there")

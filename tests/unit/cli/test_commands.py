@@ -648,6 +648,7 @@ def test_leave_only_stops_the_named_node(dkron: Dkron, server: FakeServer) -> No
 
 
 def test_leave_pause_and_unpause(dkron: Dkron, server: FakeServer) -> None:
+    server.on("GET", "/v1", {"agent": {"name": "n1"}})
     server.on("POST", "/v1/leave", [])
     server.on("POST", "/v1/pause", {"paused": True})
     server.on("POST", "/v1/unpause", {"paused": False})
@@ -655,7 +656,7 @@ def test_leave_pause_and_unpause(dkron: Dkron, server: FakeServer) -> None:
     assert dkron("leave").code == 0
     assert dkron("pause", "new disks").code == 0
     assert dkron("unpause").code == 0
-    assert [request.body for request in server.requests] == [None, {"reason": "new disks"}, None]
+    assert [request.body for request in server.seen("POST")] == [None, {"reason": "new disks"}, None]
 
 
 def backfill(**fields: Any) -> dict[str, Any]:
@@ -725,6 +726,37 @@ def test_drains(dkron: Dkron, server: FakeServer) -> None:
     assert dkron("node", "drain", "n2").code == 0
     assert dkron("node", "undrain", "n2").code == 0
     assert dkron("node", "drain", "n9").code == 3
+
+
+def test_drain_and_leave_say_what_they_stop(dkron: Dkron, server: FakeServer) -> None:
+    jobs = [{"name": "a", "next": "2026-11-21T12:05:00Z", "wait": 0}, {"name": "b", "next": None, "wait": 60}]
+    impact = {"no_node": jobs, "no_node_total": 42, "fewer_nodes": jobs[:1], "fewer_nodes_total": 1}
+    server.on("GET", "/v1/nodes/n2/impact", impact)
+    server.on("GET", "/v1", {"agent": {"name": "n2"}})
+    for path in ("/v1/nodes/n2/drain", "/v1/leave"):
+        server.on("POST", path, member("n2"))
+    said = dkron("node", "drain", "n2", "--dry-run").out
+    assert said.splitlines() == [
+        "Without n2, 42 jobs have no node:",
+        "  a: due in 5m; its runs are missed",
+        "  b: not scheduled; a run waits up to 1m, then it is missed",
+        "  and 40 more",
+        "Without n2, 1 job has fewer nodes:",
+        "  a: due in 5m",
+    ]
+    assert json.loads(dkron("node", "drain", "n2", "--dry-run", "--format=json").out) == impact
+    assert server.seen("POST") == []
+    assert dkron("node", "drain", "n2").err == said
+    assert "42 jobs have no node:\n  a: due in 5m\n" in dkron("leave").err
+
+
+def test_a_run_that_may_have_started_names_its_key(dkron: Dkron, server: FakeServer) -> None:
+    server.on("POST", "/v1/jobs/a/run", problem(503, "the store did not answer"))
+    failed = dkron("job", "run", "a")
+    option, key = failed.err.split()[-2:]
+    assert (failed.code, dkron("job", "run", "a", option, key).code) == (4, 4)
+    assert [request.headers["Idempotency-Key"] for request in server.seen("POST")] == [key, key]
+    assert dkron("job", "run", "a", option, "ä").code == 2
 
 
 def test_list_peers(dkron: Dkron, server: FakeServer) -> None:

@@ -99,4 +99,4 @@ def test_without_a_server_here_the_host_is_asked_but_gets_no_token(
         monkeypatch.setenv("DKRON_API_URL", members.DEFAULT_URL)
         monkeypatch.setenv("DKRON_API_TOKEN", token)
         assert dkron("raft", "remove-peer", "--peer-id", "s3", "--rpc-addr", "127.0.0.1:7000").code == code
-    assert [request.method for request in server.requests] == ([] if token else ["GET", "DELETE"])
+    assert [request.method for request in server.requests] == ([] if token else ["GET", "GET", "DELETE"])

@@ -5,27 +5,27 @@ import { get, post } from '../../core/api.js';
 import { useEvents } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
 import { period } from '../../core/period.js';
-import { href, route } from '../../core/router.js';
+import { href, route, setQuery } from '../../core/router.js';
 import { show } from '../../core/time.js';
-import { attempt, confirm } from '../../parts/dialog.js';
+import { attempt } from '../../parts/dialog.js';
 import { Card, Empty, Facts, Failure, Heading } from '../../parts/page.js';
 import { NodeState, Tags } from '../../parts/node.js';
 import { PeriodFilter } from '../../parts/period.js';
 import { StateFilter } from '../../parts/run-filters.js';
 import { RunPages } from '../../parts/run-pages.js';
 import { SilenceButton, SilenceList, silencesOf } from '../../parts/silences.js';
+import { DrainDialog, nodePath, Stranded } from './impact.js';
 
 export function Node({ name }) {
-  const path = `nodes/${encodeURIComponent(name)}`;
-  const { status = '' } = route.value.query;
+  const path = nodePath(name);
+  const { status = '', dialog } = route.value.query;
   const [beat, setBeat] = useState(0);
   const { data: node, error, reload } = useLoad((signal) => get(path, {}, { signal }), [name, beat]);
   const soon = useThrottled(() => setBeat((old) => old + 1), 1000);
   useEvents(['execution', 'drain'], [], (kind, event) => (kind === 'ready' || (kind === 'execution' && event.node_name === name) || (kind === 'drain' && event.node === name)) && soon());
-  const drain = async () => {
-    const text = `Current runs continue. ${name} gets no new ones until you undrain it.`;
-    if (!(await confirm(`Drain ${name}`, text, { action: 'Drain' }))) return;
-    await attempt(() => post(`${path}/drain`), `${name} is drained.`);
+  const close = () => setQuery({ dialog: '' });
+  const drained = () => {
+    close();
     reload();
   };
   const undrain = async () => {
@@ -35,10 +35,12 @@ export function Node({ name }) {
   const silences = silencesOf('nodes', name);
   return html`<${Heading} title=${name} crumbs=${html`<a href=${href(['nodes'])}>Nodes</a>`} aside=${node && html`<${NodeState} node=${node} />`}>
       ${node && html`<${SilenceButton} kind="nodes" name=${name} />`}
-      ${node && may('admin') && html`<button type="button" class="button" onClick=${node.drained ? undrain : drain}>${node.drained ? 'Undrain' : 'Drain'}</button>`}
+      ${node && may('admin') && html`<button type="button" class="button" onClick=${node.drained ? undrain : () => setQuery({ dialog: 'drain' })}>${node.drained ? 'Undrain' : 'Drain…'}</button>`}
     <//>
     ${error && html`<${Failure} error=${error} />`}
+    ${dialog === 'drain' && node && !node.drained && may('admin') && html`<${DrainDialog} name=${name} onDone=${drained} onClose=${close} />`}
     ${node && html`<div class="stack">
+      ${(node.drained || node.status !== 'alive') && html`<${Stranded} key=${name} node=${node} />`}
       ${silences.length > 0 && html`<${Card} title="Silences" flush><${SilenceList} silences=${silences} /><//>`}
       <div class="halves">
         <${Fold} title="Summary"><${Facts} facts=${[

@@ -1,9 +1,10 @@
-// The list of nodes.
+// The state of the cluster, and the list of its nodes.
 import { html } from '../../lib.js';
 import { get } from '../../core/api.js';
-import { useEvents } from '../../core/live.js';
+import { connection, overview, useEvents } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
 import { href } from '../../core/router.js';
+import { span } from '../../core/time.js';
 import { Card, Failure, Heading } from '../../parts/page.js';
 import { NodeState, Tags } from '../../parts/node.js';
 
@@ -13,6 +14,7 @@ export function Nodes() {
   useEvents(['execution', 'drain'], [], (name) => name !== 'pause' && soon()); // includes 'overview', which is sent when nodes join or leave
   const most = Math.max(...(data ?? []).map((node) => node.running), 1);
   return html`<${Heading} title="Nodes" />
+    ${overview.value && connection.value !== 'lost' && html`<${ClusterFacts} state=${overview.value} />`}
     ${error && html`<${Failure} error=${error} />`}
     ${data && html`<${Card} flush title=""><div class="scroll"><table class="table as-cards">
       <thead><tr>${['Node', 'State', 'Role', 'Version', 'Running', 'Tags'].map((title) => html`<th key=${title} scope="col">${title}</th>`)}</tr></thead>
@@ -25,4 +27,17 @@ export function Nodes() {
         <td class="wide"><${Tags} tags=${node.tags} /></td>
       </tr>`)}</tbody>
     </table></div><//>`}`;
+}
+
+function ClusterFacts({ state }) {
+  const { leader, lag } = state;
+  const scheduling = !leader ? ['stopped', 'bad'] : state.pause.paused ? ['paused', 'warn'] : lag > 0.5 ? [`${span(lag * 1000)} behind`, 'warn'] : ['up to date'];
+  const facts = [
+    ['Scheduling', ...scheduling],
+    ['Leader', leader ?? 'none', !leader && 'bad'],
+    ['Epoch', state.epoch],
+    ['Store', `${state.backend}, ${state.store}`, state.store !== 'ok' && 'bad'],
+    ['History', state.history, state.history !== 'ok' && 'bad'],
+  ];
+  return html`<dl class="cluster-facts">${facts.map(([name, value, tone]) => html`<div key=${name}><dt>${name}</dt><dd class=${tone ? `tone-${tone}` : ''}>${value}</dd></div>`)}</dl>`;
 }

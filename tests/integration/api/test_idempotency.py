@@ -1,0 +1,142 @@
+"""A request with an Idempotency-Key takes effect once."""
+
+from __future__ import annotations
+
+import asyncio
+from pathlib import Path
+from typing import Any
+
+import pytest
+from aiohttp.test_utils import TestClient, TestServer
+
+from dkronpy.catalog import receipts
+from dkronpy.client import AsyncClient, Unavailable
+from dkronpy.model.member import Member
+from tests.integration.api.conftest import NOW, SECOND, create, job, problem
+from tests.integration.api.test_backfills import at, ready
+from tests.support.api_node import ApiNode, api_node
+from tests.support.memory_store import Fault, MemoryData, MemoryStore
+from tests.support.signed_in import SignedIn
+
+RUN = "/v1/jobs/job1/run"
+KEY = {"Idempotency-Key": "the-key"}
+WRITES = [
+    ("POST", RUN, {"env": {"A": "1"}}),
+    ("POST", RUN, {"at": "2026-11-18T12:00:00Z"}),
+    ("POST", "/v1/jobs/job1", None),
+    ("POST", "/v1/jobs/job1/toggle", None),
+    ("POST", "/v1/jobs/job1/backfill", {"from": at(0), "to": at(5)}),
+    ("POST", "/v1/jobs/job1/links", {}),
+    ("POST", "/v1/silences", {"jobs": ["job1"], "for": "1h"}),
+    ("POST", "/v1/jobs?runoncreate", job()),
+    ("PUT", "/v1/jobs/new?runoncreate", job("new")),
+    ("PATCH", "/v1/jobs?runoncreate", job("new")),
+    ("PATCH", "/v1/jobs/job1", {"owner": "ops"}),
+]
+
+
+def memory(node: ApiNode) -> MemoryStore:
+    assert isinstance(node.store, MemoryStore)
+    return node.store
+
+
+def lose_next_answer(node: ApiNode) -> None:
+    faults = iter([Fault.UNANSWERED])
+    memory(node).fault = lambda _guards, _operations: next(faults, None)
+
+
+async def sent(api: TestClient, method: str, path: str, body: Any = None) -> tuple[Any, bool]:
+    """Return what matters of the response, and whether it is marked as a repetition."""
+    async with api.request(method, path, json=body, headers=KEY) as response:
+        assert response.ok, await response.text()
+        headers = [response.headers.get(name) for name in ("Location", "ETag", "Cache-Control")]
+        return (response.status, headers, await response.json()), "Idempotent-Replayed" in response.headers
+
+
+@pytest.mark.parametrize(("method", "path", "body"), WRITES)
+async def test_two_servers_carry_out_a_request_once(tmp_path: Path, method: str, path: str, body: Any) -> None:
+    data = MemoryData()
+    async with (
+        api_node(tmp_path, store=MemoryStore(data, latency=lambda: 0.005)) as one,
+        api_node(tmp_path, store=MemoryStore(data, latency=lambda: 0.005)) as other,
+        TestClient(TestServer(one.app)) as first,
+        TestClient(TestServer(other.app)) as second,
+    ):
+        await ready(one, first)
+        await one.catalog.links.secret()
+        other.now, before = NOW, data.revision
+        await other.mirror.reached(before)
+        answers = await asyncio.gather(*(sent(api, method, path, body) for api in (first, second) * 2))
+        answers.append(await sent(second, method, path, body))
+    assert data.revision == before + 1
+    assert [answer for answer, _ in answers] == [answers[0][0]] * 5
+    assert sum(repeated for _, repeated in answers) == 4
+
+
+async def test_a_single_use_link_answers_again_and_stays_secret(node: ApiNode, api: TestClient) -> None:
+    await create(api)
+    (_, _, link), _ = await sent(api, "POST", "/v1/jobs/job1/links", {"once": True})
+    used, _ = await sent(api, "POST", link["path"])
+    assert await sent(api, "POST", link["path"]) == (used, True)
+    await problem(await api.post(link["path"], headers={"Idempotency-Key": "another"}), 410)
+    await problem(await api.post(link["path"] + "x", headers=KEY), 404)
+    assert len(node.mirror.triggers) == 1
+    stored = repr(memory(node).data.entries)
+    assert link["path"].rpartition(".")[2] not in stored
+    assert "the-key" not in stored
+
+
+async def test_only_an_effect_uses_up_a_key(node: ApiNode, api: TestClient) -> None:
+    await problem(await api.post(RUN, headers=KEY), 404)
+    await create(api)
+    lose_next_answer(node)
+    await problem(await api.post(RUN, headers=KEY), 503)
+    async with api.post(RUN, headers={"Idempotency-Key": '"the-key"'}) as response:
+        assert [*node.mirror.triggers] == [("job1", (await response.json())["run"]["group"])]
+    for path, body in ((RUN, {"env": {"A": "1"}}), ("/v1/jobs/job1/toggle", None)):
+        assert "another request" in await problem(await api.post(path, json=body, headers=KEY), 422, "Idempotency-Key")
+    await api.delete("/v1/jobs/job1")
+    assert "has been carried out" in await problem(await api.post(RUN, headers=KEY), 410)
+
+
+@pytest.mark.parametrize("key", ["", "k" * 256, "schlüssel"])
+async def test_bad_keys(node: ApiNode, api: TestClient, key: str) -> None:
+    await create(api)
+    await problem(await api.post(RUN, headers={"Idempotency-Key": key}), 400, "Idempotency-Key")
+    assert not node.mirror.triggers
+
+
+async def test_callers_have_their_own_keys_for_a_day(signed_in: SignedIn, monkeypatch: pytest.MonkeyPatch) -> None:
+    node = signed_in.node
+    await signed_in.job("job1")
+    quiet, busy = signed_in.admin, await signed_in.token("busy", "admin")
+
+    async def repeated(person: Any, key: str) -> bool:
+        node.now = (node.now or 0) + SECOND
+        async with person.post(RUN, headers={"Idempotency-Key": key}) as response:
+            assert response.status == 200
+            return "Idempotent-Replayed" in response.headers
+
+    assert [await repeated(quiet, "a"), *[await repeated(busy, key) for key in "abc"]] == [False] * 4
+    monkeypatch.setattr(receipts, "MOST_OF_CALLER", 2)
+    await node.catalog.receipts.sweep()
+    assert [await repeated(quiet, "a"), *[await repeated(busy, key) for key in "abc"]] == [True, False, True, True]
+    node.now = NOW + receipts.KEPT + 60 * SECOND
+    await node.catalog.receipts.sweep()
+    assert not [key for key in memory(node).data.entries if "/receipts/" in key]
+
+
+async def test_the_client_repeats_a_request_unless_a_server_ignores_keys(node: ApiNode, api: TestClient) -> None:
+    await create(api)
+    async with AsyncClient(f"http://127.0.0.1:{api.port}") as client:
+        lose_next_answer(node)
+        group = await client.run_job("job1")
+        assert [*node.mirror.triggers] == [("job1", group)]
+        assert await client.run_job("job1") != group
+
+        node.cluster.others.append(Member("old", "127.0.0.2", 8946, {"server": "true", "version": "0.2.0"}))
+        lose_next_answer(node)
+        with pytest.raises(Unavailable):
+            await client.run_job("job1", idempotency_key="mine")
+        await client.run_job("job1", idempotency_key="mine")
+        assert len(node.mirror.triggers) == 3
