@@ -1,11 +1,18 @@
-// Keys that work in every view: / to search, j and k for the rows, ? for the list of keys.
+// Keys that work in every view: / or Ctrl+K to search, j and k for the rows, ? for the list of keys.
 import { signal } from '../lib.js';
 
 /** Whether the list of keys is shown. */
 export const helping = signal(false);
 
+/** The search that is open, or null. Each is a new object, because the browser tells late that an earlier one was closed. */
+export const searching = signal(null);
+
+export const openSearch = () => (searching.value = {});
+
 /** What each key does, for that list. */
-export const KEYS = [['/', 'search'], ['j', 'next row'], ['k', 'previous row'], ['Enter', 'open the row'], ['?', 'this list']];
+export const KEYS = [
+  ['/', 'search everything'], ['Ctrl+K', 'the same, also from a field (⌘K on a Mac)'], ['j', 'next row'], ['k', 'previous row'], ['Enter', 'open the row'], ['?', 'this list'],
+];
 
 const shown = (selector) => [...document.querySelectorAll(`#main ${selector}`)].filter((one) => one.checkVisibility({ visibilityProperty: true }));
 
@@ -16,15 +23,22 @@ function step(by) {
 }
 
 const ACTIONS = {
-  '/': () => shown('input[type=search]')[0]?.focus(),
+  '/': openSearch,
   j: () => step(1),
   k: () => step(-1),
   '?': () => (helping.value = true),
 };
 
+/** The key of `ACTIONS` that an event stands for, if any. */
+function keyOf({ key, target, ctrlKey, metaKey, altKey, shiftKey }) {
+  if (altKey || !document.getElementById('main')) return undefined; // nobody is signed in without it
+  if (ctrlKey || metaKey) return key?.toLowerCase() === 'k' && !shiftKey && (searching.value || !target.closest?.('dialog')) ? '/' : undefined;
+  return target.closest?.('input, textarea, select, [contenteditable], dialog') ? undefined : key;
+}
+
 addEventListener('keydown', (event) => {
-  const typing = event.target.closest?.('input, textarea, select, [contenteditable], dialog');
-  if (typing || event.ctrlKey || event.metaKey || event.altKey || !(event.key in ACTIONS)) return;
+  const action = ACTIONS[keyOf(event)];
+  if (!action) return;
   event.preventDefault();
-  ACTIONS[event.key]();
+  action();
 });

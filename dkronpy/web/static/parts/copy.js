@@ -16,9 +16,13 @@ function write(text) {
   return copied;
 }
 
-export function Copy({ text }) {
-  const copy = async () => {
+/** Copy a text, and say how it went. */
+export function copy(text) {
+  return attempt(async () => {
     if ((await write(text)) === false) throw new Error('The browser doesn’t allow that. Select the text to copy it.');
-  };
-  return html`<button type="button" class="button" onClick=${() => attempt(copy, 'Copied.')}><${Icon} name="copy" />Copy</button>`;
+  }, 'Copied.');
+}
+
+export function Copy({ text, label = 'Copy' }) {
+  return html`<button type="button" class="button" onClick=${() => copy(text)}><${Icon} name="copy" />${label}</button>`;
 }

@@ -15,6 +15,8 @@ import { Icon } from './icons.js';
 import { Keys } from './keys.js';
 import { Login, NoRole, SignOut } from './login.js';
 import { Heading, Logo } from './page.js';
+import { SavedViews } from './saved-views.js';
+import { Search, SearchButton } from './search.js';
 import { SilenceQuestion } from './silence-dialog.js';
 import { VIEWS, viewOf } from '../views/index.js';
 
@@ -52,6 +54,7 @@ export function Shell() {
     <${Question} />
     <${SilenceQuestion} />
     <${Keys} />
+    <${Search} />
     <${Toasts} />
   </div>`;
 }
@@ -74,11 +77,13 @@ function Side() {
   return html`<header class="side">
     <a class="brand" href=${href([])}><${Logo} />dkronpy</a>
     <nav class="nav" aria-label="Views">
+      <${SearchButton} />
       ${VIEWS.filter(({ name, wanted }) => usable(name) && (!wanted || wanted(state) || current === name)).map((view) => html`<a key=${view.name} href=${href(view.name === 'overview' ? [] : [view.name], { time: period() })}
           class=${view.apart && 'apart'} aria-current=${current === view.name ? 'page' : undefined}>
         <${Icon} name=${view.icon} />${view.title}
         ${view.name === 'runs' && running ? html`<span class="count" aria-label="${running} running">${running}</span>` : null}
       </a>`)}
+      <${SavedViews} />
     </nav>
     <div class="side-foot">
       <label><span>Times</span>

@@ -39,7 +39,7 @@ export function Silenced({ takenBy }) {
 
 // ---- Buttons
 
-const take = (job) => attempt(() => post(jobPath(job, 'acknowledgement'), {}), `You have taken ${job}. Reminders stop.`);
+export const take = (job) => attempt(() => post(jobPath(job, 'acknowledgement'), {}), `You have taken ${job}. Reminders stop.`);
 
 /** The buttons for a job that is broken or flaps, if the user may run it. `plain` ones only have their icon. */
 export function TakeOrSilence({ job, taken, silenced, plain = false }) {
