@@ -1,12 +1,13 @@
 // What the search can do, as far as the roles allow it. A `harmful` result is never selected by itself.
 import { may } from '../../core/access.js';
-import { get } from '../../core/api.js';
+import { get, post } from '../../core/api.js';
 import { helping } from '../../core/keys.js';
 import { overview } from '../../core/live.js';
 import { theme } from '../../core/prefs.js';
 import { href } from '../../core/router.js';
 import { linkHere } from '../../core/saved-views.js';
 import { copy } from '../../parts/copy.js';
+import { attempt } from '../../parts/dialog.js';
 import { endAfterAsking, turn } from '../../parts/job-actions.js';
 import { PauseDialog } from '../../parts/pause.js';
 import { runJob, startsHere } from '../../parts/run-job.js';
@@ -42,10 +43,11 @@ export async function jobActions(job, verbs, signal) {
 
 // ---- With a node
 
-export function nodeActions(node) {
-  const { name, drained } = node;
+export function nodeActions({ name, drained }) {
+  const undrain = () => attempt(() => post(`nodes/${encodeURIComponent(name)}/undrain`), `${name} is back in service.`);
+  const change = drained ? { title: `Undrain ${name}`, act: undrain } : { title: `Drain ${name}`, href: href(['nodes', name], { dialog: 'drain' }) };
   return [
-    may('admin') && { title: `${drained ? 'Undrain' : 'Drain'} ${name}`, icon: 'nodes', harmful: true, href: href(['nodes', name]) },
+    may('admin') && { ...change, also: 'node', icon: 'nodes', harmful: true },
     may('edit-all') && { title: `Silence ${name}`, also: 'node', icon: 'bell-off', harmful: true, act: () => askToSilence({ kind: 'nodes', names: [name] }) },
   ].filter(Boolean);
 }
