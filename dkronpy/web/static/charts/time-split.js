@@ -27,7 +27,8 @@ function phasesOf(run) {
   return { due, phases };
 }
 
-export function TimeSplit({ run, zone }) {
+/** {due, parts}: the phases with their lengths. */
+function partsOf(run) {
   const { due, phases } = phasesOf(run);
   let begin = due;
   const parts = phases.map((phase) => {
@@ -36,6 +37,14 @@ export function TimeSplit({ run, zone }) {
     begin = until;
     return { ...phase, length };
   }).filter((part) => run.attempt || part.length >= SECOND); // most fires that don't run didn't wait either
+  return { due, parts };
+}
+
+/** What has delayed an execution by a second or more, in words. */
+export const waitsOf = (run) => partsOf(run).parts.filter(({ name, length }) => name !== 'ran' && length >= SECOND).map(({ word, length }) => `${span(length)}, ${word}`);
+
+export function TimeSplit({ run, zone }) {
+  const { due, parts } = partsOf(run);
   const late = startDelay(run);
   return html`<div class="split">
     ${parts.length > 0 && html`<div class="split-bar" aria-hidden="true">${parts.map((part) => html`<div key=${part.word} class=${part.name} style=${{ flexGrow: part.length }}></div>`)}</div>

@@ -2,6 +2,7 @@
 import { html } from '../lib.js';
 import { href } from '../core/router.js';
 import { relative } from '../core/time.js';
+import { Pick } from './pick-runs.js';
 import { dueOf, elapsed, Reason, runHref, runOf, startDelay } from './runs.js';
 import { State, TRIGGERS } from './state.js';
 
@@ -25,7 +26,7 @@ export function RunsTable({ runs, withJob = false, withDelay = false, zone = '',
 function Row({ run, last, withJob, withDelay, zone, find }) {
   const again = run !== last;
   return html`<tr class=${again ? 'again' : ''}>
-    <td class="is"><${State} run=${run} retried=${run.attempt > 0 && run.attempt < last.attempt} /></td>
+    <td class="is"><${Pick} run=${run} /><${State} run=${run} retried=${run.attempt > 0 && run.attempt < last.attempt} /></td>
     ${withJob && html`<td class="first">${!again && html`<a class="name" title=${run.job_name} href=${href(['jobs', run.job_name])}>${run.job_name}</a>`}</td>`}
     <td class="nowrap due"><a class="opens" href=${runHref(run, { find })} title=${relative(run.fire_time ?? run.decided_at)}>${again ? `attempt ${run.attempt}` : dueOf(run, zone)}</a></td>
     ${withDelay && html`<td class="nowrap number delay">${startDelay(run)}</td>`}

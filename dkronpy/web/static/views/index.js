@@ -30,6 +30,7 @@ const Node = lazy(() => import('./nodes/node.js'), 'Node');
 const Nodes = lazy(() => import('./nodes/nodes.js'), 'Nodes');
 const Notifications = lazy(() => import('./notifications.js'), 'Notifications');
 const Role = lazy(() => import('./editor/role.js'), 'RoleEditor');
+const RunComparison = lazy(() => import('./run/compare.js'), 'RunComparison');
 const Runs = lazy(() => import('./runs.js'), 'Runs');
 const Secrets = lazy(() => import('./secrets.js'), 'Secrets');
 const Silence = lazy(() => import('./editor/silence.js'), 'SilenceEditor');
@@ -63,6 +64,7 @@ function found({ path, query }) {
     case undefined: return { component: Overview, props: {}, key };
     case 'jobs':
       if (third === 'executions' && fourth) return { component: Execution, props: { job: second, run: fourth.split('-')[0], id: fourth }, key };
+      if (third === 'compare' && fourth) return { component: RunComparison, props: { job: second, id: fourth, other: query.with }, key: `${key} ${query.with}` };
       if (third === 'runs' && fourth) return { component: Execution, props: { job: second, run: fourth }, key };
       return second ? { component: Job, props: { name: second }, key } : { component: Jobs, props: {}, key };
     case 'new': return { component: Editor, props: { from: query.from }, key: `new ${query.from ?? ''}`, need: 'edit' };

@@ -7,6 +7,7 @@ import { route } from '../../core/router.js';
 import { attempt } from '../../parts/dialog.js';
 import { lazy } from '../../parts/lazy.js';
 import { PeriodFilter } from '../../parts/period.js';
+import { PickHint, PickTwo } from '../../parts/pick-runs.js';
 import { DelayFilter, StateFilter } from '../../parts/run-filters.js';
 import { startsHere } from '../../parts/run-job.js';
 import { RunPages } from '../../parts/run-pages.js';
@@ -17,9 +18,10 @@ export function JobRuns({ job, beat, allows }) {
   const { status = '', late = '' } = route.value.query;
   const [asking, setAsking] = useState(false);
   const scheduled = (job.schedule || job.schedules.length) && startsHere(job);
-  return html`<div class="filters"><${PeriodFilter} /><${StateFilter} /><${DelayFilter} /><span class="grow"></span>
+  return html`<div class="filters"><${PeriodFilter} /><${StateFilter} /><${DelayFilter} /><span class="grow"></span><${PickTwo} />
       ${allows('run') && scheduled && html`<button type="button" class="button" onClick=${() => setAsking(true)}>Backfill…</button>`}</div>
     <${Backfill} job=${job} beat=${beat} mayRun=${allows('run')} />
+    <${PickHint} zone=${job.timezone} />
     <${RunPages} path=${jobPath(job.name, 'executions')} query=${{ skipped: true, status, late, time: period() }} beat=${beat} zone=${job.timezone} />
     ${asking && html`<${BackfillDialog} job=${job} onClose=${() => setAsking(false)} />`}`;
 }

@@ -4,18 +4,19 @@ import { useAccess } from '../../core/access.js';
 import { get, jobPath, post } from '../../core/api.js';
 import { overview, useEvents } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
-import { href, replace } from '../../core/router.js';
+import { replace } from '../../core/router.js';
 import { OutputPanel } from '../../output/panel.js';
 import { attempt, confirm } from '../../parts/dialog.js';
 import { Icon } from '../../parts/icons.js';
 import { Card, Failure, Heading } from '../../parts/page.js';
 import { runAgain } from '../../parts/run-job.js';
-import { dueOf, elapsed, RunList, timeLeft } from '../../parts/runs.js';
+import { dueOf, RunList, timeLeft } from '../../parts/runs.js';
 import { exitOf, isOpen, reasonOf, State } from '../../parts/state.js';
 import { isTroubled, TroubleCard } from '../../parts/trouble.js';
-import { TimeSplit } from '../../charts/time-split.js';
-import { ExecutionDetails } from './details.js';
+import { Beside, useEarlier } from './beside.js';
+import { Crumbs, ExecutionDetails, NO_OUTPUT } from './details.js';
 import { RunNotifications } from './notifications.js';
+import { useChanges } from './past.js';
 
 const SHOWN = 100;
 const EVERY = 1000; // ms between two requests while executions end
@@ -23,13 +24,13 @@ const EVERY = 1000; // ms between two requests while executions end
 /** `run` is the run's id. Without an execution's `id`, the page is about the run's first one as soon as there is one. */
 export function Execution({ job: name, run: runId, id }) {
   const { data, error, reload, change } = useLoad((signal) => get(jobPath(name, 'runs', runId), { output_size_limit: 0, last_line: true }, { signal }), [name, runId]);
-  const found = useLoad((signal) => get(jobPath(name), {}, { signal }), [name]);
+  const current = useLoad((signal) => get(jobPath(name), {}, { signal }), [name]);
   const allows = useAccess(name);
   const [beat, setBeat] = useState(0); // counts events of notifications
   const update = (record) => change((old) => ({ ...old, executions: updated(old.executions, record) }));
   const soon = useThrottled(reload, EVERY); // events lack the last line of the output
   useEvents(['execution', 'notification', 'job', 'silence'], [name], (kind, event) => {
-    if (['ready', 'job', 'silence'].includes(kind)) found.refresh();
+    if (['ready', 'job', 'silence'].includes(kind)) current.refresh();
     if (kind === 'ready') reload();
     if (kind === 'ready' || kind === 'notification') setBeat((old) => old + 1);
     if (kind === 'execution' && event.run_id === runId) {
@@ -41,8 +42,10 @@ export function Execution({ job: name, run: runId, id }) {
   useEffect(() => {
     if (run && run.id !== id) replace(['jobs', name, 'executions', run.id]); // a run that waited has another id once it has a node
   }, [run?.id]);
-  const job = found.data;
-  const crumbs = html`<a href=${href(['jobs'])}>Jobs</a> / <a href=${href(['jobs', name])}>${name}</a> / <a href=${href(['jobs', name], { tab: 'runs' })}>Runs</a>`;
+  const job = current.data;
+  const earlier = useEarlier(run);
+  const changes = useChanges(job, [run, earlier.data?.good]);
+  const crumbs = html`<${Crumbs} job=${name} />`;
   const title = `Run of ${job?.displayname || name}`;
   if (!data) return error ? html`<${Heading} title=${title} crumbs=${crumbs} /><${Failure} error=${error} />` : null;
   if (!run) return html`<${Heading} title=${title} crumbs=${crumbs} /><${Card} title=""><p role="status">${overview.value?.leader === null
@@ -57,16 +60,16 @@ export function Execution({ job: name, run: runId, id }) {
       ${allows('run') && job && job.executor !== 'external' && html`<${Actions} run=${run} job=${name} again=${!job.shadow} />`}
     <//>
     ${job && isTroubled(job) && run.state !== 'success' && (!run.recovered || job.flapping) && html`<${TroubleCard} job=${job} />`}
-    <div class="stack">
+    <div class="run-page">
       ${run.attempt > 0 && (allows('output') ? html`<${OutputPanel} key=${run.id} path=${jobPath(name, 'executions', run.id)} run=${run} onEnd=${(record) => record && update(record)} />`
-        : html`<${Card} title="Output"><p class="muted">Your roles don’t show the output of this job. An administrator can allow it.</p><//>`)}
-      ${parts.length > 1 && html`<${Card} title="Attempts and nodes of this run" flush aside=${data.executions.length > SHOWN && `${SHOWN} of ${data.executions.length}`}>
-        <${RunList} runs=${parts} current=${run.id} label=${(one) => (one.attempt ? `Attempt ${one.attempt}` : 'Not started')} /><//>`}
-      <div class="halves">
-        <${Card} title="Timing" aside=${run.started_at ? `ran ${elapsed(run)}` : ''}><${TimeSplit} run=${run} zone=${zone} /><//>
-        <${Card} title="Details"><${ExecutionDetails} run=${run} job=${job} zone=${zone} /><//>
+        : html`<${Card} title="Output"><p class="muted">${NO_OUTPUT}</p><//>`)}
+      ${job && html`<${Beside} run=${run} job=${job} earlier=${earlier} changes=${changes} />`}
+      <div class="stack">
+        ${parts.length > 1 && html`<${Card} title="Attempts and nodes of this run" flush aside=${data.executions.length > SHOWN && `${SHOWN} of ${data.executions.length}`}>
+          <${RunList} runs=${parts} current=${run.id} label=${(one) => (one.attempt ? `Attempt ${one.attempt}` : 'Not started')} /><//>`}
+        <${ExecutionDetails} run=${run} job=${job} changes=${changes.data} zone=${zone} />
+        ${job && html`<${RunNotifications} job=${job} run=${run} beat=${beat} mayEdit=${allows('edit')} />`}
       </div>
-      ${job && html`<${RunNotifications} job=${job} run=${run} beat=${beat} mayEdit=${allows('edit')} />`}
     </div>`;
 }
 
