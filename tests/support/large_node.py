@@ -40,6 +40,7 @@ VIEWS = {
     "/jobs?sort=next&order=DESC": (".table .name", "job-"),
     "/jobs?by=name&folder=job&page=2": (".table .name", "job-00050"),
     "/jobs/job-00042": (".list li", "Succeeded"),
+    "/jobs/job-00042?tab=runs&pick=first": (".table .pick", "Pick"),
     "/runs?status=failed": (".table .name", "job-"),
     "/nodes/node1": (".card", "100 of 10000"),
 }

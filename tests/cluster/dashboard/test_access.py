@@ -169,6 +169,9 @@ def test_buttons_and_pages_follow_the_roles(guarded: Guarded) -> None:
     assert "600000066" not in browser.text()
     assert guarded.buttons() == set()
     assert browser.violations() == []
+    execution = browser.script("return location.hash.split('/').at(-1)")
+    guarded.open(f"/jobs/backup/compare/{execution}?with={execution}")
+    browser.shows("Two runs of backup", "Your roles don’t show the output of this job.")
 
     guarded.open("/jobs")
     browser.click('button[aria-label="Run backup"]')

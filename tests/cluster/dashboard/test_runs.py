@@ -115,12 +115,14 @@ def test_a_run_shows_the_command_that_it_ran(dashboard: Dashboard) -> None:
     ended(dashboard, "renamed")
     dashboard.open(f"/jobs/renamed/executions/{run}")
     browser.shows("Run of Rename files", "Command echo before")
-    assert "changed since" not in browser.text()
-    config = {"executor_config": {"shell": "true", "command": "echo after"}}
+    assert "Changed since" not in browser.text()
+    dashboard.server.call("PATCH", "/v1/jobs/renamed", {"schedule": "@yearly"})
+    browser.shows("Command echo before Changed since schedule Started")
+    config = {"executor_config": {"shell": "true", "command": "echo after"}, "schedule": "@manually"}
     dashboard.server.call("PATCH", "/v1/jobs/renamed", config)
     dashboard.open("/")
     dashboard.open(f"/jobs/renamed/executions/{run}")
-    browser.shows("Command echo before changed since")
+    browser.shows("Command echo before Changed since command Started")
     browser.click("dd a", "renamed")
     browser.shows("Next fires")
 

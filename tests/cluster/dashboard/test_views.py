@@ -58,6 +58,8 @@ def views(dashboard: Dashboard) -> dict[str, str]:
         "/jobs/view-bad?tab=changes": "Created by",
         "/jobs/view-bad?tab=definition": '"Europe/Berlin"',
         f"/jobs/view-bad/executions/{run}": "exit code 3",
+        f"/jobs/view-bad/compare/{run}": "Swap sides",
+        f"/jobs/view-bad?tab=runs&pick={run}": "Picked",
         f"/jobs/view-nowhere/executions/{skipped}": "no live node has the job’s tags",
         "/runs?status=failed": "view-bad",
         "/runs?output=oops&trigger=manual&exit_code=3": "view-bad",

@@ -118,7 +118,8 @@ def test_find_out_in_three_clicks_why_a_job_did_not_run(dashboard: Dashboard) ->
 def timing(dashboard: Dashboard, job: str, run: dict[str, Any]) -> str:
     """Return what the page of a run says about its time, without the lengths."""
     dashboard.open(f"/jobs/{job}/executions/{run['id']}")
-    dashboard.browser.shows("Timing", run["id"])
+    dashboard.browser.until(f"document.querySelector('.technical')?.textContent.includes('{run['id']}')")
+    dashboard.browser.click("summary", "Timing and technical details")
     text = dashboard.browser.text_of(".split tbody")
     return re.sub(r"\s+[\d.<]+ (ms|s)\b", ",", text).replace("\n", " ")
 

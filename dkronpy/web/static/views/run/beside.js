@@ -2,7 +2,6 @@
 import { html } from '../../lib.js';
 import { useLoad } from '../../core/load.js';
 import { changedFields, differences } from '../../parts/difference.js';
-import { Icon } from '../../parts/icons.js';
 import { lazy } from '../../parts/lazy.js';
 import { Failure } from '../../parts/page.js';
 import { compareHref } from '../../parts/pick-runs.js';
@@ -54,6 +53,6 @@ function Earlier({ run, job, good, previous }) {
   return html`
     ${good ? html`<p><a href=${runHref(good)}>${dueOf(good, job.timezone)}</a><br /><span class="muted">ran ${elapsed(good)} on ${good.node_name}</span></p>`
       : html`<p class="muted">${previous ? 'No earlier run that is kept has succeeded.' : 'There is no earlier run.'}</p>`}
-    ${started && good && html`<a class="button ${toneOf(run.state) === 'bad' ? 'primary' : ''}" href=${compareHref(job.name, run.id, good.id)}><${Icon} name="compare" />Compare with the last good run</a>`}
-    ${started && previous !== good && html`<a class="button" href=${compareHref(job.name, run.id, previous.id)}>Compare with the previous run</a>`}`;
+    ${started && good && html`<a class="button ${toneOf(run.state) === 'bad' ? 'primary' : ''}" href=${compareHref(job.name, run.id, good.id)}>Compare with last good run</a>`}
+    ${started && previous !== good && html`<a class="button" href=${compareHref(job.name, run.id, previous.id)}>Compare with previous run</a>`}`;
 }

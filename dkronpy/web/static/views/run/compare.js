@@ -63,7 +63,7 @@ function Both({ job, runs, outputs }) {
     ${!sameDefinition && html`<${Card} title="Definition"><div class="stack-small">
       <${Edits} edits=${edits} job=${job} />
       ${changed ? html`<${Difference} changes=${changed} titles=${titles} />` : html`<p class="muted">
-        The definition of ${titles.filter((_, side) => !definitions[side]).join(' and of ')} isn’t available: it is no longer kept, or your roles don’t show it.</p>`}
+        ${definitions.some(Boolean) ? `The run of ${titles[definitions[0] ? 1 : 0]} had a definition that is` : 'Their definitions are'} no longer kept, or hidden by your roles.</p>`}
     </div><//>`}
     ${outputs ? html`<${Outputs} key=${runs.map((run) => run.state).join()} outputs=${outputs} titles=${titles} />` : html`<${Card} title="Output"><p class="muted">${NO_OUTPUT}</p><//>`}
     <${Same} facts=${facts.filter((fact) => !differs(fact))} definition=${sameDefinition && definitions[0]} edits=${edits} job=${job} />
@@ -85,7 +85,7 @@ function factsOf(runs) {
     ['Duration', run.started_at && elapsed(run)],
     ['Node', run.node_name],
     ['Trigger', [TRIGGERS[run.trigger] ?? run.trigger, run.triggered_by && `by ${run.triggered_by}`, run.trigger_description].filter(Boolean).join(', ')],
-    ['Attempt', run.attempt],
+    ['Attempt', runs.some((one) => one.attempt > 1) && run.attempt],
     ...usageOf(run),
     ['Group', run.concurrency_group],
     ['Returned', run.return_data !== null && JSON.stringify(run.return_data)],

@@ -53,7 +53,7 @@ export function Outputs({ outputs, titles }) {
 function summaryOf(rows) {
   if (!rows.length) return 'none';
   const differing = rows.filter((row) => !row.same).length;
-  const noisy = rows.filter((row) => row.same && row.before.text !== row.after.text).length;
-  const told = differing ? `${countLines(differing)} ${differing === 1 ? 'differs' : 'differ'}` : 'the same';
-  return noisy ? `${told}, apart from times or ids in ${countLines(noisy)}` : told;
+  const noisy = rows.some((row) => row.same && row.before.text !== row.after.text);
+  if (!differing) return noisy ? 'the same, apart from times, durations or ids' : 'the same';
+  return `${countLines(differing)} ${differing === 1 ? 'differs' : 'differ'}`;
 }
