@@ -41,7 +41,7 @@ def test_every_field_is_text(dashboard: Dashboard) -> None:
             "/", "/jobs?q=hostile", "/jobs/hostile", "/jobs/hostile?tab=runs", "/jobs/hostile?tab=changes",
             "/jobs/hostile?tab=definition", "/jobs/hostile?tab=explain", f"/jobs/hostile/executions/{run}",
             "/edit/hostile", "/edit/hostile-tags", "/jobs/hostile-tags", "/load", "/groups", "/new?from=hostile",
-            "/notifications",
+            "/notifications", f"/jobs/hostile/compare/{run}?with={run}",
         ):  # fmt: skip
             dashboard.open(view)
             browser.shows("<img src=x onerror=window.pwned=1>")

@@ -28,8 +28,6 @@ const WORDS = new RegExp(String.raw`${NOISE}|[\p{L}\p{N}]+|\s+|.`, 'gu');
 /** A text in which all time stamps, durations and random ids are alike. */
 export const withoutNoise = (text) => text.replace(ALL_NOISE, '\0');
 
-export const linesOf = (text) => (text ? text.replace(/\n$/, '').split('\n') : []);
-
 /** [{same, before, after}]: alternating stretches of two lists, with the number of items on each side. Undefined if that takes too long. */
 function stretches(before, after) {
   const parts = diffArrays(before, after, { timeout: PATIENCE });

@@ -1,6 +1,6 @@
 // Two texts side by side, or as one column where there is no room. Equal stretches are folded.
 import { html, useMemo, useState } from '../lib.js';
-import { align, alignWords, blocksOf, linesOf } from '../core/alignment.js';
+import { align, alignWords, blocksOf } from '../core/alignment.js';
 
 const STEP = 200; // rows that one click unfolds
 const LONGEST = 2000; // characters of a line that are shown
@@ -11,7 +11,7 @@ export const exactly = (text) => text;
 export const countLines = (count, kind = '') => `${count.toLocaleString('en')} ${kind} ${count === 1 ? 'line' : 'lines'}`.replace('  ', ' ');
 
 export function TextDifference({ before, after }) {
-  const { rows } = useMemo(() => align(linesOf(before), linesOf(after), exactly), [before, after]);
+  const { rows } = useMemo(() => align(...[before, after].map((text) => (text ? text.split('\n') : [])), exactly), [before, after]);
   return html`<${AlignedLines} rows=${rows} keyOf=${exactly} />`;
 }
 

@@ -42,7 +42,7 @@ function Since({ run, good, job, changes }) {
   const same = before && after && !changedFields(differences(before, after));
   const variables = run.attempt > 0 ? Object.keys(differences(good.env, run.env)) : [];
   return html`
-    ${same ? html`<p class="muted">${edits.length ? 'The job was changed, and changed back.' : 'The job has not changed.'}</p>` : html`<${Edits} edits=${edits} job=${job} />`}
+    ${same ? html`<p class="muted">${edits.length ? 'The job was changed, and changed back.' : 'The definition was the same.'}</p>` : html`<${Edits} edits=${edits} job=${job} />`}
     ${!(before && after) && html`<p class="muted">The definition of ${before ? 'this' : 'that'} run isn’t available.</p>`}
     ${run.node_name && run.node_name !== good.node_name && html`<p>It ran on ${run.node_name} instead of ${good.node_name}.</p>`}
     ${variables.length > 0 && html`<p>It got other values for <code>${variables.join(', ')}</code>.</p>`}`;

@@ -1,6 +1,6 @@
 // The difference between the outputs of two executions.
 import { html, useMemo } from '../../lib.js';
-import { align, linesOf, withoutNoise } from '../../core/alignment.js';
+import { align, withoutNoise } from '../../core/alignment.js';
 import { ask, jobPath } from '../../core/api.js';
 import { route, setQuery } from '../../core/router.js';
 import { pieces, PLAIN } from '../../output/ansi.js';
@@ -10,6 +10,7 @@ import { AlignedLines, countLines, exactly } from '../../parts/text-difference.j
 const BYTES = 512 * 1024; // of the end of each output
 const LINES = 10_000;
 
+const linesOf = (text) => (text ? text.replace(/\n$/, '').split('\n') : []);
 const plain = (line) => pieces(line, PLAIN).pieces.map(({ text }) => text).join('');
 
 /** {lines, gap}: the end of an execution's output without colours, and what it lacks, as the end of a sentence; '' if it is whole. */
