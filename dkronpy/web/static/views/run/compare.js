@@ -100,7 +100,7 @@ function Sides({ job, runs, titles, facts }) {
   const plainResult = ([name]) => name === 'Result' && !runs.some(reasonOf); // the heads say it
   return html`<section class="card flush" aria-label="The runs"><table class="table sides">
     <thead><tr><td></td>${runs.map((run, side) => html`<th scope="col" class=${SIDES[side]}>
-      <a class="name" href=${runHref(run)}>${titles[side]}</a>
+      <a href=${runHref(run)}>${titles[side]}</a>
       <div class="row"><${State} run=${run} /><a class="small" href=${pickHref(job.name, runs[1 - side].id)} aria-label="Pick another run instead of ${titles[side]}">Pick another run</a></div>
     </th>`)}</tr></thead>
     <tbody>${facts.filter((fact) => !plainResult(fact)).map(([name, ...values]) => html`<tr key=${name}>
