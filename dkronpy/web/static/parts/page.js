@@ -1,7 +1,8 @@
 // Parts that most views share: headings, errors and cards.
 import { html, useEffect } from '../lib.js';
 
-const LONG = 40; // characters that always fit
+/** From this many characters on, the heading may cut off a title. */
+export const LONG_TITLE = 40;
 
 /** The view's title, for the tab and for the page. */
 export function Heading({ title, crumbs, children, aside }) {
@@ -9,7 +10,7 @@ export function Heading({ title, crumbs, children, aside }) {
     document.title = `${title} · dkronpy`;
   }, [title]);
   return html`<div class="heading">
-    <div>${crumbs && html`<nav class="crumbs" aria-label="Path">${crumbs}</nav>`}<h1 class="two-lines" dir="auto" title=${title.length > LONG ? title : undefined}>${title}</h1>${aside}</div>
+    <div>${crumbs && html`<nav class="crumbs" aria-label="Path">${crumbs}</nav>`}<h1 class="two-lines" dir="auto" title=${title.length > LONG_TITLE ? title : undefined}>${title}</h1>${aside}</div>
     <div class="row">${children}</div>
   </div>`;
 }

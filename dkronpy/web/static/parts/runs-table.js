@@ -28,7 +28,7 @@ function Row({ run, last, withJob, withDelay, zone, find }) {
   return html`<tr class=${again ? 'again' : ''}>
     <td class="is"><${Pick} run=${run} /><${State} run=${run} retried=${run.attempt > 0 && run.attempt < last.attempt} /></td>
     ${withJob && html`<td class="first">${!again && html`<a class="name" title=${run.job_name} href=${href(['jobs', run.job_name])}>${run.job_name}</a>`}</td>`}
-    <td class="nowrap due"><a class="opens" href=${runHref(run, { find })} title=${relative(run.fire_time ?? run.decided_at)}>${again ? `attempt ${run.attempt}` : dueOf(run, zone)}</a></td>
+    <td class="nowrap due"><a class="opens" href=${runHref(run, { find })} title=${relative(run.fire_time ?? run.decided_at)}>${again ? (last.attempt > 1 ? `attempt ${run.attempt}` : 'the same run') : dueOf(run, zone)}</a></td>
     ${withDelay && html`<td class="nowrap number delay">${startDelay(run)}</td>`}
     <td class="nowrap number took">${run.started_at && elapsed(run)}</td>
     <td class="node short">${run.node_name && html`<a title=${run.node_name} href=${href(['nodes', run.node_name])}>${run.node_name}</a>`}</td>

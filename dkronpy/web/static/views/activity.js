@@ -68,15 +68,21 @@ export function Activity() {
 
 function Acts({ acts }) {
   return html`<div class="scroll"><table class="table as-cards">
-    <thead><tr>${['Time', 'Who', 'From', 'Action', 'What', 'Details'].map((title) => html`<th key=${title} scope="col">${title}</th>`)}</tr></thead>
+    <thead><tr>${['Time', 'Who', 'From', 'Action', 'What', 'Details'].map((title) => html`<th key=${title} scope="col" class=${title === 'From' && 'from'}>${title}</th>`)}</tr></thead>
     <tbody>${acts.map((act) => html`<tr key=${act.id}>
       <td class="nowrap muted" title=${relative(act.at)}>${show(act.at, 'short')}</td>
       <td class="short" title=${act.by}>${act.by || html`<span class="muted">unknown</span>`}</td>
-      <td class="short muted" title=${act.from}>${act.from}</td>
+      <td class="short muted from" title=${act.from}>${act.from}</td>
       <td class="nowrap ${act.allowed ? '' : 'tone-bad'}">${ACTIONS[act.action] ?? act.action}${act.count > 1 && ` ${act.count} times`}</td>
       <td class="first nowrap"><${What} act=${act} /></td>
-      <td class="wide details muted path">${act.detail}</td>
+      <td class="wide details muted path">${act.detail && html`<${Detail} text=${act.detail} />`}</td>
     </tr>`)}</tbody></table></div>`;
+}
+
+/** What follows a colon is often somebody's own text, which may run from right to left. */
+function Detail({ text }) {
+  const [first, ...rest] = text.split(/(?<=: )/);
+  return html`${first}<bdi>${rest}</bdi>`;
 }
 
 /** The object of an act. It is a link unless it is gone, or may never have existed. */

@@ -124,6 +124,6 @@ function Title({ message: { title, subjects, more, reminder, digest } }) {
     subjects.some(({ urgent }) => urgent) && 'urgent', subjects.some(({ occasion }) => occasion === 'escalated') && 'escalated', reminder && 'reminder', digest && 'digest',
   ].filter(Boolean);
   return html`<div class="path">${alone ? html`<a class="opens" href=${href(['jobs', jobs[0]])}>${title}</a>` : title}${marks.map((mark) => html` <span key=${mark} class="pill">${mark}</span>`)}</div>
-    ${jobs.length > 0 && !alone && html`<div class="small path">${jobs.slice(0, NAMED).map((name) => html`<a key=${name} href=${href(['jobs', name])}>${name}</a> `)}
+    ${jobs.length > 0 && !alone && html`<div class="links small path">${jobs.slice(0, NAMED).map((name) => html`<a key=${name} href=${href(['jobs', name])}>${name}</a>`)}
       ${others > 0 && html`<span class="muted">and ${others} more</span>`}</div>`}`;
 }

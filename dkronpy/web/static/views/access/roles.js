@@ -21,7 +21,7 @@ export function Roles() {
       <tbody>${roles.map((role) => html`<tr key=${role.name}>
         <td class="first"><a class="name opens" href=${href(['role', role.name])}>${role.name}</a>${role.description && html`<div class="muted small">${role.description}</div>`}</td>
         <td class="wide path">${inWords(role)}</td>
-        <td class="wide path"><${Holders} groups=${role.groups} tokens=${tokens.filter((token) => token.roles.includes(role.name))} /></td>
+        <td class="wide path" data-label="Given to"><${Holders} groups=${role.groups} tokens=${tokens.filter((token) => token.roles.includes(role.name))} /></td>
       </tr>`)}</tbody></table></div><//>`}`;
 }
 

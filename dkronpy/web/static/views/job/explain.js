@@ -54,12 +54,12 @@ function Question({ job, at, zone }) {
     go(['jobs', job], { tab: 'explain', at: new Date(moment).toISOString().replace('.000', '') });
   };
   return html`<form class="filters" onSubmit=${ask} noValidate>
-    <label for="explain-day">Day</label>
-    <input id="explain-day" name="day" class="input when" type="date" max="9999-12-31" defaultValue=${day} />
-    <label for="explain-time">Time</label>
-    <input id="explain-time" name="time" class="input when" size="8" placeholder="02:30" autocomplete="off" defaultValue=${at ? time.replace(/:00$/, '') : ''}
-      aria-invalid=${fault ? 'true' : undefined} aria-describedby="explain-clock" />
-    <button type="submit" class="button primary">Explain</button>
+    <label class="check">Day
+      <input id="explain-day" name="day" class="input when" type="date" max="9999-12-31" defaultValue=${day} /></label>
+    <label class="check">Time
+      <input id="explain-time" name="time" class="input when" size="8" placeholder="02:30" autocomplete="off" defaultValue=${at ? time.replace(/:00$/, '') : ''}
+      aria-invalid=${fault ? 'true' : undefined} aria-describedby="explain-clock" /></label>
+    <button type="submit" class="button">Explain</button>
     <span id="explain-clock" class=${fault ? 'error small' : 'muted small'} role=${fault ? 'alert' : undefined}>${fault || `in ${zone}, ${clock.value === 'job' ? 'the job’s time zone' : 'your time zone'}`}</span>
   </form>`;
 }

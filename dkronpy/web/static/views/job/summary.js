@@ -7,7 +7,7 @@ import { relative, span, homeOf } from '../../core/time.js';
 import { Command, TITLES } from '../../parts/command.js';
 import { Fires } from '../../parts/fires.js';
 import { ScheduleText } from '../../parts/jobs-table.js';
-import { Card, Empty, Facts, Failure } from '../../parts/page.js';
+import { Card, Empty, Facts, Failure, LONG_TITLE } from '../../parts/page.js';
 import { lazy } from '../../parts/lazy.js';
 import { addressIn, Outward } from '../../parts/outward.js';
 import { RunList } from '../../parts/runs.js';
@@ -63,6 +63,7 @@ function JobFacts({ job }) {
   const elsewhere = job.executor === 'external';
   const fires = job.schedules.length > 0 || !['', '@manually'].includes(job.schedule);
   return html`<${Facts} facts=${[
+    ['Title', job.displayname.length > LONG_TITLE && job.displayname],
     ['Schedule', html`<${ScheduleText} job=${job} />`],
     ['Time zone', job.timezone || (fires && `${homeOf(job)}, the server’s`)],
     ['After', job.depends_on && `${job.depends_on.require} of ${job.depends_on.parents.map((parent) => `${parent.job} (${parent.on})`).join(', ')}, within ${job.depends_on.window}`],
