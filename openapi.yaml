@@ -2660,6 +2660,15 @@ paths:
             the execution. An event's id is the offset at which to resume.
           allowEmptyValue: true
           schema: {$ref: "#/components/schemas/Switch"}
+        - name: times
+          in: query
+          description: |
+            With `follow`: send the event `times` before `end`, if the execution has time stamps. Its data is
+            `{"lines": 120, "precision_seconds": 1, "marks": [{"line": 1, "time": "2026-11-01T02:30:00Z"}]}`. `lines`
+            counts all lines, also those that are no longer stored. A mark says when a line began. The lines up to the
+            next mark began less than `precision_seconds` later.
+          allowEmptyValue: true
+          schema: {$ref: "#/components/schemas/Switch"}
         - name: Last-Event-ID
           in: header
           description: Resumes after the event with this id.

@@ -21,8 +21,11 @@ from dkronpy.api.streams import Stream, sent_event
 from dkronpy.catalog.mirror import Change
 from dkronpy.history.contract import HistoryError, StoredOutput
 from dkronpy.model.access import Need
-from dkronpy.model.execution import execution_id
+from dkronpy.model.execution import Execution, execution_id
 from dkronpy.model.order import Key
+from dkronpy.model.output_marks import OutputMarks
+from dkronpy.model.times import rfc3339
+from dkronpy.model.units import SECOND
 
 log = logging.getLogger(__name__)
 
@@ -52,7 +55,8 @@ class OutputRoutes:
             resumed = request.headers.get("Last-Event-ID", "")
             if resumed.isascii() and resumed.isdigit() and len(resumed) < 16:
                 offset = int(resumed)
-            return await self._context.streams.serve(request, lambda stream: self._follow(stream, key, offset))
+            times = present(request, "times")
+            return await self._context.streams.serve(request, lambda to: self._follow(to, key, offset, times=times))
         await self._context.executions.settled([execution])
         return await self._whole(request, key, offset)
 
@@ -85,11 +89,12 @@ class OutputRoutes:
                 request.transport.abort()
         return response
 
-    async def _follow(self, stream: Stream, key: Key, offset: int) -> None:
+    async def _follow(self, stream: Stream, key: Key, offset: int, *, times: bool) -> None:
         """Send the output in order, without gaps or repeats, then the record of the finished execution.
 
         An event's id is the offset at which to resume. An incomplete character is held back until its other bytes
-        arrive."""
+        arrive. With `times`, the time stamps come before the record, unless the output lacks its end or was
+        replaced."""
         decoder = codecs.getincrementaldecoder("utf-8")("replace")
         clock = asyncio.get_running_loop().time
         patient_until = clock() + _PATIENCE
@@ -112,6 +117,8 @@ class OutputRoutes:
                 if execution is None or (over and (offset >= execution.output_size or clock() > patient_until)):
                     held = len(decoder.getstate()[0])
                     await self._send(stream, offset - held, decoder.decode(b"", final=True), offset)
+                    if times and execution is not None and execution.output_marks and offset == execution.output_size:
+                        await stream.write(sent_event("times", _times(execution), str(offset)))
                     record = None if execution is None else execution_shape(execution, None, with_output=False)
                     await stream.write(sent_event("end", encode(record), str(offset)))
                     return
@@ -141,3 +148,10 @@ class OutputRoutes:
 
     async def _read(self, key: Key, offset: int) -> StoredOutput:
         return await self._history.output(*key, offset=offset, limit=_PIECE)
+
+
+def _times(execution: Execution) -> bytes:
+    """Return the data of the event `times`."""
+    decoded = OutputMarks.decode(execution.output_marks)
+    marks = [{"line": line, "time": rfc3339(second * SECOND)} for line, second in decoded.marks]
+    return encode({"lines": decoded.lines, "precision_seconds": decoded.step, "marks": marks})

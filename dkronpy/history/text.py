@@ -9,10 +9,13 @@ import msgspec
 
 def folded(data: bytes) -> bytes:
     """Return UTF-8 in lower case. Other bytes stay as they are."""
-    if data.isascii():
-        return data.lower()
     # Which of the two sigmas `lower` chooses depends on the next letter.
     return data.decode(errors="surrogateescape").lower().replace("ς", "σ").encode(errors="surrogateescape")
+
+
+def contains_any_case(data: bytes, text: bytes) -> bool:
+    """Whether `data` contains a text that is `folded`."""
+    return text in (data.lower() if text.isascii() or data.isascii() else folded(data))  # the first is much faster
 
 
 class Needle(msgspec.Struct, frozen=True):
@@ -26,7 +29,7 @@ class Needle(msgspec.Struct, frozen=True):
         return cls(folded(text.encode()) if any_case else text.encode(), any_case)
 
     def is_in(self, output: bytes) -> bool:
-        return self.data in (folded(output) if self.any_case else output)
+        return contains_any_case(output, self.data) if self.any_case else self.data in output
 
     @property
     def longest(self) -> int:

@@ -248,6 +248,8 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The group of the missed fire that this run, which was reported late, replaces in the history; 0: none."""
     obstacle: Obstacle | None = None
     """The details of its `reason`, which `error` has in words. Releases up to 0.2.0 only write the words."""
+    output_marks: bytes = b""
+    """When the lines of its output were written, as encoded `OutputMarks`. Empty if that is unknown."""
 
     @property
     def key(self) -> tuple[str, int, int, str]:
@@ -272,6 +274,7 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
             usage=None,
             replaced=(),
             obstacle=None,
+            output_marks=b"",
         )
 
     @property

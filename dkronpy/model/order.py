@@ -86,6 +86,8 @@ class Ended(msgspec.Struct, frozen=True, gc=False, tag="ended", array_like=True)
     """Whether the node's settings forbid it, so that another attempt there would fail, too."""
     cause: str = ""
     """Why it failed, if its output names something that other jobs need, too: `db9 can't be reached`."""
+    marks: bytes = b""
+    """When the lines of the output were written, as encoded `OutputMarks`. Empty if that is unknown."""
 
 
 class ExecutionStatus(msgspec.Struct, frozen=True, gc=False, array_like=True):

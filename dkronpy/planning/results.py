@@ -243,6 +243,7 @@ def finished(execution: Execution, report: Ended, *, returned: int = 0, check: b
         check=check_status(report.exit_code, by_itself=by_itself) if check or execution.check else CheckStatus.NONE,
         output_size=report.size,
         output_sha256=report.sha256,
+        output_marks=report.marks,
         replaced=replaced,
     )
 

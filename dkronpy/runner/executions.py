@@ -244,6 +244,7 @@ class Executions:
             data=data,
             usage=execution.usage,
             cause=_cause(execution, said or error) if said or state is State.FAILED else "",
+            marks=output.marks(),
         )
         kept = data if output.mask is not None else ""
         execution.finished = Finished(execution.id, msgspec.structs.replace(execution.ended, tail=b"", data=kept))

@@ -7,12 +7,14 @@ import hashlib
 import logging
 import os
 import select
+import time
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 import msgspec
 
+from dkronpy.model.output_marks import OutputMarks
 from dkronpy.runner.directories import OutputFile
 from dkronpy.runner.secret_values import Mask
 from dkronpy.runner.slots import slots
@@ -130,6 +132,7 @@ class SpoolOutput:
         self._hash = hashlib.sha256()
         self._whole = True
         self._at_line_start = True
+        self._marks: OutputMarks | None = OutputMarks()
         self.size = 0
         """Bytes written in total."""
         self.end = b""
@@ -148,6 +151,7 @@ class SpoolOutput:
         existing = segments(directory)
         output = cls(directory, cap, max(len(existing), FILES))
         output._segments = existing
+        output._marks = None
         if output._segments:
             output._take_over(output._segments[-1])
         return output
@@ -215,6 +219,10 @@ class SpoolOutput:
         """Return the SHA-256 of all bytes written, in hex. Empty if this runner can't know: part of the output was
         dropped before it took over."""
         return self._hash.hexdigest() if self._whole else ""
+
+    def marks(self) -> bytes:
+        """Return when the lines were written. Empty if this runner can't know, because it has taken over."""
+        return b"" if self._marks is None else self._marks.encode()
 
     def close(self) -> None:
         """Close the files. There is no more output."""
@@ -304,6 +312,10 @@ class SpoolOutput:
         return f"{self._directory}/{start}"
 
     def _count(self, data: bytes) -> None:
+        if not data:
+            return
+        if self._marks is not None:
+            self._marks.add(self._at_line_start + data.count(b"\n", 0, -1), int(time.time()))
         self.size += len(data)
         self._hash.update(data)
         self._at_line_start = data.endswith(b"\n")

@@ -19,7 +19,7 @@ import msgspec
 
 from dkronpy.history.contract import HistoryError, HistoryFull
 from dkronpy.history.sqlite.schema import ADDED, APPLICATION_ID, EMPTY_INDEX, MIGRATIONS, UNKNOWN_WRITER
-from dkronpy.history.text import folded
+from dkronpy.history.text import contains_any_case
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
@@ -254,12 +254,8 @@ def _connect(path: Path) -> sqlite3.Connection:
     connection.execute(f"PRAGMA journal_size_limit = {_WAL_KEPT}")
     # Python searches long texts several times as fast as SQLite's `instr`.
     connection.create_function("contains", 2, operator.contains, deterministic=True)
-    connection.create_function("contains_any_case", 2, _contains_any_case, deterministic=True)
+    connection.create_function("contains_any_case", 2, contains_any_case, deterministic=True)
     return connection
-
-
-def _contains_any_case(data: bytes, text: bytes) -> bool:
-    return text in folded(data)
 
 
 def _freeze(connection: sqlite3.Connection) -> int:

@@ -113,7 +113,7 @@ def test_take_pictures(dashboard: Dashboard, mails: int, tmp_path: Path) -> None
     views = {
         "overview": ("/", "next per job"),
         "job": ("/jobs/import-orders", "Duration"),
-        "output": (f"/jobs/import-orders/executions/{run}", "batch 030"),
+        "output": (f"/jobs/import-orders/executions/{run}", "1 retried"),
         "notifications": ("/notifications", "check-quota failed"),
         "editor": ("/edit/backup-db", "At 02:30"),
     }
@@ -125,6 +125,8 @@ def test_take_pictures(dashboard: Dashboard, mails: int, tmp_path: Path) -> None
             browser.size(1280, HEIGHTS[name])
             dashboard.open(address)
             browser.until(f"document.body.textContent.includes({text!r})")  # includes lines outside the visible part
+            if name == "output":  # any lines will do: this history keeps only those of the last 15 s
+                browser.until("document.querySelectorAll('.terminal .line').length >= 30")
             if name == "job":
                 browser.until("document.querySelectorAll('.u-over').length === 2")
             for scheme in ("light", "dark"):

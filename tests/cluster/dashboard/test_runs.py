@@ -191,14 +191,14 @@ def test_live_output_is_followed_until_the_reader_scrolls(dashboard: Dashboard) 
     run = dashboard.run("fast")
     dashboard.open(f"/jobs/fast/executions/{run}")
     browser.until("document.querySelectorAll('.terminal .line').length >= 5000")
-    last = "document.querySelector('.terminal .line:last-child').previousSibling.textContent"
+    last = "document.querySelector('.terminal .line:last-child').textContent"
     for _ in range(5):  # more lines arrive, and the first ones are removed
         seen = browser.script(f"return {last}")
         browser.until(f"{last} !== '{seen}'")
         until(lambda: abs(browser.script(FROM_END)) <= 24, 10, "the end is shown")
     browser.script("document.querySelector('.terminal').scrollTop -= 400")
     until(lambda: browser.script(FROM_END) > 1000, 30, "the lines in view stay")
-    browser.click("button", "Jump to end")
+    browser.click('button[aria-label="Jump to end"]')
     until(lambda: abs(browser.script(FROM_END)) <= 24, 10, "the end is shown again")
     dashboard.server.call("POST", f"/v1/jobs/fast/executions/{run}/kill")
     browser.shows("Killed", "complete")

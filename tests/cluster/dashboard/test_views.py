@@ -142,7 +142,7 @@ def test_a_download_has_all_stored_output(dashboard: Dashboard) -> None:
         const make = URL.createObjectURL;
         URL.createObjectURL = (blob) => { blob.text().then((text) => { window.saved = text; }); return make(blob); };
     """)
-    browser.click("button", "Download")
+    browser.click('button[aria-label="Download"]')
     assert browser.until("window.saved") == '"one""two"'
 
 

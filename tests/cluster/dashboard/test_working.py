@@ -54,9 +54,7 @@ def test_watch_a_run_through_a_failover_then_kill_it(dashboard: Dashboard) -> No
 
 
 def last_line(dashboard: Dashboard) -> int:
-    text = dashboard.browser.script(
-        "return document.querySelector('.terminal .line:last-child')?.previousSibling?.textContent"
-    )
+    text = dashboard.browser.script("return document.querySelector('.terminal .line:last-child')?.textContent")
     found = re.search(r"line (\d+)", text or "")
     return int(found[1]) if found else 0
 

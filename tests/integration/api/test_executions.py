@@ -13,6 +13,7 @@ from aiohttp.test_utils import TestClient, TestServer
 from dkronpy.history.sqlite.history import SqliteHistory
 from dkronpy.model.execution import Execution, State, Trigger, Usage
 from dkronpy.model.notification import Outage, Problem
+from dkronpy.model.output_marks import OutputMarks
 from dkronpy.store.contract import Delete
 from tests.integration.api.conftest import NOW, SECOND, create, events, problem
 from tests.support.api_node import NODE, ApiNode, api_node
@@ -327,6 +328,31 @@ async def test_follow_sends_every_byte_once_and_then_the_end(node: ApiNode, api:
     ) as response:
         got = [(event, data.get("data")) async for event, data, _ in events(response)]
     assert ("".join(text for event, text in got if event == "output"), got[-1][0]) == (text[7:], "end")
+
+
+async def test_follow_with_times(node: ApiNode, api: TestClient) -> None:
+    await create(api)
+    marks = OutputMarks()
+    marks.add(2, 1_800_000_000)
+    run = msgspec.structs.replace(ran(NOW), output_size=4, output_marks=marks.encode())
+    await node.finish(run, b"a\nb\n")
+
+    async def followed(query: str) -> dict[str, Any]:
+        async with api.get(f"/v1/jobs/job1/executions/{run.id}/output?{query}") as response:
+            return {event: data async for event, data, _ in events(response)}
+
+    assert list(await followed("follow")) == ["output", "end"]
+    first = {"line": 1, "time": "2027-01-15T08:00:00Z"}
+    assert (await followed("follow&times"))["times"] == {"lines": 2, "precision_seconds": 1, "marks": [first]}
+    await node.history.replace_output(*run.key, b"see the file", size=4)
+    assert list(await followed("follow&times")) == ["output", "end"]
+
+
+async def test_search_in_any_case(node: ApiNode, api: TestClient) -> None:
+    await create(api)
+    await node.finish(msgspec.structs.replace(ran(NOW), output_size=9), b"Disk FULL")
+    assert await listed(api, "/v1/executions?output=full") == []
+    assert len(await listed(api, "/v1/executions?output=full&ignore_case=true")) == 1
 
 
 async def test_follow_a_run_without_output(node: ApiNode, api: TestClient) -> None:

@@ -8,11 +8,13 @@ import hashlib
 import os
 from collections.abc import Iterator
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from dkronpy.model.output_marks import OutputMarks
 from dkronpy.runner.spool import INLINE, Spool, SpoolOutput, read_output, segments, spool_name
 
 
@@ -185,6 +187,19 @@ def test_a_note_starts_on_a_new_line(tmp_path: Path):
     output.note("three")
     assert output.head == b"dkron: one\ndkron: two\nhalf a line\ndkron: three\n"
     output.close()
+
+
+def test_lines_get_the_time_of_their_first_byte(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+    output = SpoolOutput(tmp_path / "out")
+    for second, data in ((10, b"one\ntw"), (11, b"o"), (12, b"\n"), (13, b""), (14, b"\nfour")):
+        monkeypatch.setattr("dkronpy.runner.spool.time", SimpleNamespace(time=lambda second=second: second))
+        output.append(data)
+    output.close()
+    marks = OutputMarks.decode(output.marks())
+    assert (marks.lines, marks.marks) == (4, [(1, 10), (3, 14)])
+    resumed = SpoolOutput.resume(tmp_path / "out")
+    resumed.close()
+    assert resumed.marks() == b""
 
 
 def test_executions_have_different_names():

@@ -11,7 +11,8 @@ export const openSearch = () => (searching.value = {});
 
 /** What each key does, for that list. */
 export const KEYS = [
-  ['/', 'search everything'], ['Ctrl+K', 'the same, also from a field (⌘K on a Mac)'], ['j', 'next row'], ['k', 'previous row'], ['Enter', 'open the row'], ['?', 'this list'],
+  ['/', 'search everything'], ['Ctrl+K', 'the same, also from a field (⌘K on a Mac)'], ['j', 'next row'], ['k', 'previous row'], ['Enter', 'open the row'],
+  ['e', 'next error in an output'], ['Shift+E', 'previous error'], ['?', 'this list'],
 ];
 
 const shown = (selector) => [...document.querySelectorAll(`#main ${selector}`)].filter((one) => one.checkVisibility({ visibilityProperty: true }));
@@ -26,6 +27,8 @@ const ACTIONS = {
   '/': openSearch,
   j: () => step(1),
   k: () => step(-1),
+  e: () => shown('[data-key="e"]')[0]?.click(),
+  E: () => shown('[data-key="E"]')[0]?.click(),
   '?': () => (helping.value = true),
 };
 

@@ -15,6 +15,9 @@ export const theme = kept('theme', ['auto', 'light', 'dark']);
 /** Whose time zone is used for times: the viewer's, or each job's own. */
 export const clock = kept('clock', ['viewer', 'job']);
 
+/** Whether the lines of an output have time stamps. */
+export const stamps = kept('stamps', ['hidden', 'shown']);
+
 effect(() => {
   document.documentElement.dataset.theme = theme.value;
 });

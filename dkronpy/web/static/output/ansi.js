@@ -2,6 +2,7 @@
 // shown as text.
 
 const SEQUENCE = /\x1b\[([0-9;]*)m|([\x00-\x08\x0b\x0c\x0e-\x1f\x7f])/g;
+const CONTROL = /[\x00-\x08\x0b-\x1f\x7f]/;
 
 export const PLAIN = Object.freeze({ fg: null, bg: null, flags: Object.freeze([]) });
 
@@ -64,3 +65,11 @@ function extended(codes, at) {
   const level = (part) => (part ? 55 + part * 40 : 0);
   return [hex(level(Math.floor((n - 16) / 36)), level(Math.floor((n - 16) / 6) % 6), level((n - 16) % 6)), 2];
 }
+
+/** A line as it is shown, without its look. */
+export function plainText(line) {
+  return CONTROL.test(line) ? pieces(line, PLAIN).pieces.map((piece) => piece.text).join('') : line;
+}
+
+/** The look at the end of a line. */
+export const lookAfter = (line, look) => (line.includes('\x1b') ? pieces(line, look).look : look);

@@ -1,83 +1,151 @@
-// The output of an execution: live, searchable, and as a download.
-import { html, useEffect, useRef, useState } from '../lib.js';
-import { ask } from '../core/api.js';
-import { stream } from '../core/stream.js';
+// The output of an execution: live, with a search, links to lines, time stamps and a way to each error.
+// The address has the search as `find`, and the marked lines as `line`: 12, or 12-20.
+import { html, useEffect, useLayoutEffect, useRef, useState } from '../lib.js';
+import { stamps } from '../core/prefs.js';
+import { route, setQuery } from '../core/router.js';
+import { show } from '../core/time.js';
+import { zoneOfJob } from '../core/zones.js';
 import { attempt } from '../parts/dialog.js';
+import { TextFilter } from '../parts/filters.js';
 import { Icon } from '../parts/icons.js';
 import { isOpen } from '../parts/state.js';
+import { download, useOutput } from './source.js';
 import { Terminal } from './terminal.js';
 
-const SHOWN = 512 * 1024; // bytes of the end that are shown; the rest can be downloaded
+const counted = (count, noun) => `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
 
 export function OutputPanel({ path, run, onEnd }) {
-  const element = useRef(null);
-  const terminal = useRef(null);
-  const [state, setState] = useState({ word: 'connecting', from: null, empty: true });
-  const [found, setFound] = useState(null);
+  const { find = '', line = '' } = route.value.query;
+  const range = rangeOf(line);
+  const live = isOpen(run.state);
+  const [far, setFar] = useState(Boolean(find || range));
+  const output = useOutput(path, { far, live, onEnd });
+  const { log, word, more } = output;
+  const [current, setCurrent] = useState(null); // the line from which the next match or error is sought
+  const hits = log.matches(find);
+  const { errors } = log.outline;
+  const linked = range && log.indexOf(range[0]);
+  const timed = Boolean(log.times) && stamps.value === 'shown';
+
+  const unnumbered = (live || word === 'ended') && log.numberOf(log.first) === null;
   useEffect(() => {
-    terminal.current = new Terminal(element.current);
-    const note = (change) => setState((old) => ({ ...old, ...change }));
-    const stop = stream(`${path}/output`, { follow: 'true', offset: -SHOWN }, {
-      open: () => note({ word: 'following' }),
-      lost: () => note({ word: 'lost' }),
-      refused: (error) => note({ word: 'refused', error: error.message }),
-      event: (name, data) => {
-        if (name === 'output') {
-          terminal.current.append(data.data);
-          setState((old) => ({ ...old, empty: false, from: old.from ?? data.offset, word: 'following' }));
-        } else if (name === 'end') {
-          stop();
-          note({ word: 'ended' });
-          onEnd(data);
-        }
-      },
-    }, { resume: true });
-    return () => {
-      stop();
-      terminal.current.close();
-    };
-  }, [path]);
-  const search = (event) => setFound(event.target.value ? terminal.current.search(event.target.value) : (terminal.current.search(''), null));
-  const keys = (event) => {
-    if (event.key !== 'Enter') return;
-    event.preventDefault();
-    terminal.current.step(event.shiftKey ? -1 : 1);
+    if (more && (find || (range && linked === null) || unnumbered)) setFar(true);
+  });
+
+  const [element, terminal] = useTerminal({
+    pick: (index, extend) => setQuery({ line: picked(range, log.numberOf(index), extend) }),
+    earlier: () => setQuery({ line: log.numberOf(log.first) - 1 }),
+  });
+  const zone = zoneOfJob(run.job_name);
+  const timeOf = timed ? stampsOf(log, zone) : () => '';
+  useLayoutEffect(() => {
+    const isPicked = (number) => range !== null && number >= range[0] && number <= range[1];
+    terminal.current.show(log, { hits, current, isPicked, timeOf, more: more && !far });
+  }, [output, find, line, current, timed, show(0, 'time', zone)]);
+
+  const go = (first, last) => {
+    terminal.current.reveal(first, last);
+    setCurrent(first);
   };
+  useEffect(() => setCurrent(null), [log]);
+  useEffect(() => {
+    if (hits.length) go(hits[0]);
+  }, [log, find, hits.length > 0]);
+  useEffect(() => {
+    if (linked !== null) go(linked, linked + range[1] - range[0]);
+  }, [log, line, linked]);
+
+  const stepToMatch = (event) => {
+    if (event.key === 'Enter' && hits.length) go(neighbour(hits, current, event.shiftKey));
+  };
+  const stepToError = (back) => {
+    const index = neighbour(errors, current, back);
+    go(index);
+    setQuery({ line: log.numberOf(index) });
+  };
+  const absent = range && linked === null && word === 'ended' && (far || !more) ? `; line ${range[0]} is not here` : '';
   return html`<section class="card flush output" aria-label="Output">
     <div class="output-bar">
-      <h2>Output</h2><span class="muted small" role="status">${told(state, run)}</span><span class="grow"></span>
-      <input class="input search" type="search" placeholder="Search" aria-label="Search the output" onInput=${search} onKeyDown=${keys} />
-      ${found !== null && html`<span class="muted small" role="status">${found} ${found === 1 ? 'line' : 'lines'}</span>`}
-      <button type="button" class="button plain" onClick=${() => terminal.current.follow()}><${Icon} name="down" />Jump to end</button>
-      <button type="button" class="button plain" onClick=${() => attempt(() => download(path, run))}><${Icon} name="download" />Download</button>
+      <h2>Output</h2><span class="muted small grow" role="status">${told(output, live, far)}${absent}</span>
+      <span class="output-tools seek">
+        <span class="finder" onKeyDown=${stepToMatch} onInput=${() => line && setQuery({ line: '' })}>
+          <${TextFilter} name="find" label="Search the output" placeholder="Search" className="search" />
+          <span class="muted small nowrap" role="status">${find && placeAmong(hits, current, 'line')}</span></span>
+        ${errors.length > 0 && html`<span class="errors">
+          <button type="button" class="button plain" data-key="e" title="Next error (e)" onClick=${() => stepToError(false)}>
+            <${Icon} name="alert" />${placeAmong(errors, current, 'error')}<${Icon} name="down" /></button>
+          <button type="button" class="button plain" data-key="E" title="Previous error (Shift+E)" aria-label="Previous error" onClick=${() => stepToError(true)}>
+            <${Icon} name="down" className="up" /></button></span>`}
+      </span>
+      <span class="output-tools">
+        ${log.times && html`<${Tool} icon="clock" label="Time stamps" pressed=${timed} onClick=${() => (stamps.value = timed ? 'hidden' : 'shown')} />`}
+        <${Tool} icon="end" label="Jump to end" onClick=${() => terminal.current.follow()} />
+        <${Tool} icon="download" label="Download" onClick=${() => attempt(() => download(path, run))} />
+      </span>
     </div>
-    <div class="terminal" ref=${element} tabindex="0" role="log" aria-label="Output" aria-live="off"></div>
+    <div class="terminal" data-timed=${timed} ref=${element} tabindex="0" role="log" aria-label="Output" aria-live="off"></div>
   </section>`;
 }
 
-function told({ word, from, empty, error }, run) {
-  const cut = from > 0 ? `; download it for the first ${from.toLocaleString('en')} bytes` : '';
-  if (word === 'refused') return error;
-  if (word === 'lost') return 'connection lost, reconnecting…';
-  if (word === 'ended') return (empty ? 'no output' : 'complete') + cut;
-  if (isOpen(run.state)) return (empty ? 'no output yet' : 'live') + cut;
-  return word === 'connecting' ? 'loading…' : `loading…${cut}`;
+function Tool({ icon, label, pressed, onClick }) {
+  return html`<button type="button" class="button plain" title=${label} aria-label=${label} aria-pressed=${pressed} onClick=${onClick}><${Icon} name=${icon} /></button>`;
 }
 
-/** Download by fetch, because a link can't send the token. */
-async function download(path, run) {
-  const parts = [];
-  for (let at = 0, size = 1; at < size;) { // an answer ends where bytes are missing
-    const response = await ask('GET', `${path}/output`, { query: { offset: at } });
-    const part = await response.blob();
-    parts.push(part);
-    at = Number(response.headers.get('X-Output-Start')) + part.size;
-    size = Number(response.headers.get('X-Output-Size'));
-  }
-  const url = URL.createObjectURL(new Blob(parts, { type: 'text/plain' }));
-  const link = document.createElement('a');
-  link.href = url;
-  link.download = `${run.job_name}-${run.id}.txt`;
-  link.click();
-  setTimeout(() => URL.revokeObjectURL(url), 10_000);
+/** Refs for the element and its terminal, which calls the newest handlers. */
+function useTerminal(handlers) {
+  const element = useRef(null);
+  const terminal = useRef(null);
+  const on = Object.assign(useRef({}).current, handlers);
+  useLayoutEffect(() => {
+    terminal.current = new Terminal(element.current, on);
+    return () => terminal.current.close();
+  }, []);
+  return [element, terminal];
+}
+
+// ---- Lines
+
+/** The first and last number in `12` or `12-20`; null for any other text. */
+function rangeOf(text) {
+  const [, first, last = first] = /^([1-9]\d*)(?:-([1-9]\d*))?$/.exec(text) ?? [];
+  return first ? [Number(first), Number(last)].sort((a, b) => a - b) : null;
+}
+
+/** What the address marks after a click on a number. A second click takes the mark away. */
+function picked(range, number, extend) {
+  if (!range || number === null) return number;
+  if (range.every((end) => end === number)) return '';
+  return extend && number !== range[0] ? `${Math.min(range[0], number)}-${Math.max(range[0], number)}` : number;
+}
+
+/** The line after the current one, or before it. After the last comes the first. */
+function neighbour(lines, current, back) {
+  return back ? (lines.findLast((index) => index < (current ?? Infinity)) ?? lines.at(-1)) : (lines.find((index) => index > (current ?? -1)) ?? lines[0]);
+}
+
+function placeAmong(lines, current, noun) {
+  const place = lines.length > 1 ? lines.indexOf(current) + 1 : 0;
+  return `${place ? `${place.toLocaleString('en')} of ` : ''}${counted(lines.length, noun)}`;
+}
+
+/** A function that returns the time stamp for a line's number. */
+function stampsOf(log, zone) {
+  const texts = new Map();
+  return (number) => {
+    if (number === null) return '';
+    const { time, exact } = log.timeOf(number);
+    if (!texts.has(time)) texts.set(time, show(time, 'time', zone));
+    return `${exact ? '' : '~'}${texts.get(time)}`;
+  };
+}
+
+function told({ log, word, error, more }, live, far) {
+  if (word === 'refused') return error;
+  if (word === 'lost') return 'connection lost, reconnecting…';
+  if (word !== 'ended' && !live) return 'loading…';
+  if (log.from === null) return word === 'ended' ? 'no output' : 'no output yet';
+  const state = word === 'ended' ? 'complete' : 'live';
+  if (!log.from || more === null || (more && !far)) return state;
+  const start = `the first ${counted(log.from, 'byte')}`;
+  return `${state}; ${more ? `download it for ${start}` : `${start} are not kept`}${log.relative ? ', and lines count from there' : ''}`;
 }
