@@ -68,8 +68,12 @@ export function go(path, query) {
   location.hash = href(path, query);
 }
 
-/** Go to a view without adding to the browser's history. */
+/** Go to a view without adding to the browser's history, unless the user has just left this one. */
 export function replace(path, query) {
+  if (href(read().path) === href(route.peek().path)) rewrite(path, query);
+}
+
+function rewrite(path, query) {
   history.replaceState(history.state, '', href(path, query));
   route.value = read();
 }
@@ -77,5 +81,5 @@ export function replace(path, query) {
 /** Change the query of this view. */
 export function setQuery(changes) {
   const { path, query } = read(); // `route` may not have followed the address yet
-  replace(path, { ...query, ...changes });
+  rewrite(path, { ...query, ...changes });
 }
