@@ -3324,6 +3324,11 @@ paths:
                 channels: {<<: *silenced, description: "Names of channels, or `owner`."}
                 for: {type: string, nullable: true, description: "How long it lasts, such as 2h."}
                 until: {type: string, format: date-time, nullable: true, description: "When it ends, instead of `for`."}
+                name: &ownName
+                  type: string
+                  maxLength: 60
+                  nullable: true
+                  description: The caller's name, to show instead of `api`. A server that demands a sign-in ignores it.
                 until_success:
                   type: boolean
                   nullable: true
@@ -3381,7 +3386,7 @@ paths:
       tags: [notifications]
       operationId: acknowledge
       x-needs: run
-      summary: Take the failure of a job that is broken or flaps, also from somebody else. Reminders and escalations stop.
+      summary: Take the failure of a job that is broken or flaps, or hand it over. Reminders and escalations stop.
       parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody:
         content:
@@ -3391,7 +3396,9 @@ paths:
               additionalProperties: false
               properties:
                 for: {type: string, nullable: true, default: 4h, description: "When it returns to all if it is still broken."}
-                reason: {type: string, maxLength: 1000, nullable: true}
+                reason: {type: string, maxLength: 1000, nullable: true, description: "A note. By default, that of whoever has it now stays."}
+                name: *ownName
+                to: {type: string, maxLength: 60, nullable: true, description: "The name of the colleague who gets it. By default, the caller does."}
       responses:
         "201":
           description: The silence that says who has taken it.
@@ -4378,7 +4385,7 @@ components:
         tags, metadata, retries, dependent_jobs, parent_job, processors, concurrency, executor, executor_config, status, check, next, ephemeral,
         starts_at, expires_at, depends_on, schedules, spread, calendars, blackouts, hash, hash_id, shadow, retry, catchup, queue_limit,
         concurrency_groups, priority, wait_for_target, retention, notify, grace, expected, parameters, notes, source, removed_from, created_at,
-        updated_at, running, waiting, missed_count, last_missed, usual_seconds, flapping, silenced, taken_by, blocked_by]
+        updated_at, running, waiting, missed_count, last_missed, usual_seconds, flapping, silenced, taken_by, blocked_by, outage]
       properties:
         id: {type: string}
         name: {type: string}
@@ -4542,6 +4549,16 @@ components:
           type: array
           items: {type: string}
           description: The broken ancestors that keep it from running.
+        outage:
+          type: object
+          description: Null unless it is broken now.
+          required: [problem, since]
+          properties:
+            problem:
+              type: string
+              enum: [failed, missed, late, long, unusual]
+            since: {type: string, format: date-time}
+          nullable: true
     Dependency:
       type: object
       required: [parents, require, window]
@@ -5267,12 +5284,13 @@ components:
     Alarm:
       type: object
       description: A fault of the cluster.
-      required: [name, text, since, by]
+      required: [name, text, since, by, node]
       properties:
         name: {type: string}
         text: {type: string, description: What is wrong and what to do. Callers who see only some jobs get the first sentence.}
         since: {type: string, format: date-time}
         by: {type: string, description: The server that noticed it.}
+        node: {type: string, description: 'The node that it is about, whose silences cover it. Empty if it is about none.'}
     Applied:
       type: object
       description: What `apply` did with a job, or would do.
@@ -5373,7 +5391,8 @@ components:
     BrokenJob:
       type: object
       description: A job that does not work, with its newest bad run.
-      required: [job, problem, since, count, node, detail, silence, flapping, external, last_line]
+      required: [job, problem, since, count, node, detail, silence, flapping, urgent, blocks, external, last_line, owner, notes, created_at,
+        updated_at, updated_by, may_run]
       properties:
         job: {type: string}
         problem:
@@ -5386,8 +5405,8 @@ components:
         silence:
           type: object
           description: The active silence that covers it for all channels, a taken one first.
-          required: [id, jobs, nodes, channels, until, until_success, windows, reason, taken, created_at, created_by, active, active_until,
-            next_window_at]
+          required: [id, jobs, nodes, channels, until, until_success, windows, reason, taken, created_at, created_by, handed_over_by, active,
+            active_until, next_window_at]
           properties:
             id: {type: string}
             jobs:
@@ -5410,16 +5429,25 @@ components:
             reason: {type: string}
             taken: {type: boolean, description: Whether `created_by` has taken the failure of its job.}
             created_at: {type: string, format: date-time}
-            created_by: {type: string}
+            created_by: {type: string, description: 'Who made it. For a failure that was handed over: who has it.'}
+            handed_over_by: {type: string, description: Who has passed the failure to `created_by`. Empty if nobody has.}
             active: {type: boolean, description: Whether it applies now.}
             active_until: {type: string, format: date-time, nullable: true, description: 'Until when it applies without a break. Null if
                 it is not active, or if only a success ends it.'}
             next_window_at: {type: string, format: date-time, nullable: true}
           nullable: true
         flapping: {type: boolean, description: Whether the job keeps failing and recovering.}
+        urgent: {type: boolean, description: Whether the job's `notify.level` is `urgent`.}
+        blocks: {type: integer, description: How many jobs can't run because of it.}
         external: {type: boolean, description: Whether the job runs elsewhere.}
         last_line: {type: string, description: The last line of the output of `run`.}
         run: {$ref: '#/components/schemas/RunInShort'}
+        owner: {type: string, description: 'The job''s `owner`, or else its `owner_email`.'}
+        notes: {type: string, description: 'The first line of the job''s notes that is no heading, as plain text of at most 200 characters.'}
+        created_at: {type: string, format: date-time, nullable: true}
+        updated_at: {type: string, format: date-time, nullable: true}
+        updated_by: {type: string, description: 'Who changed the job last, or created it. Empty if that is not known.'}
+        may_run: {type: boolean, description: 'Whether the caller may run the job, and so take or silence it.'}
     Buckets:
       type: object
       description: The number of executions with each result in each part of a period, which lasts `seconds`. The first one begins at `start`,
@@ -6655,8 +6683,9 @@ components:
         secret, view]
     Outage:
       type: object
-      description: A job that does not work.
-      required: [job, problem, since, count, node, detail, silence, flapping]
+      description: 'A job that does not work. Lists of them begin with the worst. The first difference decides: it is urgent; nobody has
+        taken or silenced it; it fails or doesn''t run, and is not just late or slow; it blocks more jobs; it has been broken for longer.'
+      required: [job, problem, since, count, node, detail, silence, flapping, urgent, blocks]
       properties:
         job: {type: string}
         problem:
@@ -6669,8 +6698,8 @@ components:
         silence:
           type: object
           description: The active silence that covers it for all channels, a taken one first.
-          required: [id, jobs, nodes, channels, until, until_success, windows, reason, taken, created_at, created_by, active, active_until,
-            next_window_at]
+          required: [id, jobs, nodes, channels, until, until_success, windows, reason, taken, created_at, created_by, handed_over_by, active,
+            active_until, next_window_at]
           properties:
             id: {type: string}
             jobs:
@@ -6693,13 +6722,16 @@ components:
             reason: {type: string}
             taken: {type: boolean, description: Whether `created_by` has taken the failure of its job.}
             created_at: {type: string, format: date-time}
-            created_by: {type: string}
+            created_by: {type: string, description: 'Who made it. For a failure that was handed over: who has it.'}
+            handed_over_by: {type: string, description: Who has passed the failure to `created_by`. Empty if nobody has.}
             active: {type: boolean, description: Whether it applies now.}
             active_until: {type: string, format: date-time, nullable: true, description: 'Until when it applies without a break. Null if
                 it is not active, or if only a success ends it.'}
             next_window_at: {type: string, format: date-time, nullable: true}
           nullable: true
         flapping: {type: boolean, description: Whether the job keeps failing and recovering.}
+        urgent: {type: boolean, description: Whether the job's `notify.level` is `urgent`.}
+        blocks: {type: integer, description: How many jobs can't run because of it.}
     Overview:
       type: object
       description: The cluster's health, running executions, the last day's problems, and upcoming fires.
@@ -6740,7 +6772,7 @@ components:
         outages:
           type: array
           items: {$ref: '#/components/schemas/Outage'}
-          description: Up to 20 jobs that don't work, the latest outage first.
+          description: Up to 20 jobs that don't work, the worst first.
         silences:
           type: array
           items: {$ref: '#/components/schemas/Silence'}
@@ -6804,8 +6836,8 @@ components:
         broken:
           type: array
           items: {$ref: '#/components/schemas/BrokenJob'}
-          description: Up to 50 of these jobs, the gravest and latest problems first. `run` is the newest run with the problem. It is left
-            out if the history no longer has it.
+          description: Up to 50 of these jobs, the worst first. `run` is the newest run with the problem. It is left out if the history
+            no longer has it.
         recovered:
           type: array
           items: {$ref: '#/components/schemas/RecoveredJob'}
@@ -7021,8 +7053,8 @@ components:
     Silence:
       type: object
       description: Holds back the messages for which every given condition holds. Runs and checks go on.
-      required: [id, jobs, nodes, channels, until, until_success, windows, reason, taken, created_at, created_by, active, active_until,
-        next_window_at]
+      required: [id, jobs, nodes, channels, until, until_success, windows, reason, taken, created_at, created_by, handed_over_by, active,
+        active_until, next_window_at]
       properties:
         id: {type: string}
         jobs:
@@ -7045,7 +7077,8 @@ components:
         reason: {type: string}
         taken: {type: boolean, description: Whether `created_by` has taken the failure of its job.}
         created_at: {type: string, format: date-time}
-        created_by: {type: string}
+        created_by: {type: string, description: 'Who made it. For a failure that was handed over: who has it.'}
+        handed_over_by: {type: string, description: Who has passed the failure to `created_by`. Empty if nobody has.}
         active: {type: boolean, description: Whether it applies now.}
         active_until: {type: string, format: date-time, nullable: true, description: 'Until when it applies without a break. Null if it
             is not active, or if only a success ends it.'}

@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import heapq
 from collections import Counter
-from typing import Annotated, Final
+from typing import Final
 
 import msgspec
 from aiohttp import web
@@ -17,6 +16,7 @@ from dkronpy.api.answers import answer
 from dkronpy.api.context import Context
 from dkronpy.api.last_day import LastDay, Minute
 from dkronpy.api.monitoring import HistoryCheck
+from dkronpy.api.outages import Outages, OutageShape
 from dkronpy.api.schedules import NextFires
 from dkronpy.api.shapes import (
     Availability,
@@ -24,19 +24,18 @@ from dkronpy.api.shapes import (
     ExecutionState,
     PauseShape,
     Timestamp,
-    one_of,
     pause_shape,
     seconds_or_null,
     time_or_null,
 )
-from dkronpy.api.silences import SilenceShape, silence_shape, silence_shapes
+from dkronpy.api.silences import SilenceShape, silence_shapes
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.moves import moving_jobs
 from dkronpy.model.access import Need
 from dkronpy.model.execution import Execution, State, execution_id
 from dkronpy.model.job import JobStatus
 from dkronpy.model.member import MemberStatus
-from dkronpy.model.notification import Alarm, Outage, Problem, title_of
+from dkronpy.model.notification import Alarm, node_of_alarm, title_of
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND
 from dkronpy.planning.counters import usual_duration
@@ -45,7 +44,6 @@ SHOWN_MINUTES: Final = 60
 SHOWN_RUNS: Final = 20
 SHOWN_OUTAGES: Final = 20
 _MINUTE: Final = 60 * SECOND
-_JobProblem = Annotated[Problem, one_of(*(each for each in Problem if each not in (Problem.FAULT, Problem.TEST)))]
 
 
 class RunInShortShape(msgspec.Struct, frozen=True, gc=False):
@@ -71,23 +69,6 @@ class RunInShortShape(msgspec.Struct, frozen=True, gc=False):
     """How long a successful run of the job usually takes. Only in `runs`."""
 
 
-class OutageShape(msgspec.Struct, frozen=True, gc=False):
-    """A job that does not work."""
-
-    job: str
-    problem: _JobProblem
-    since: Timestamp
-    count: int
-    """The number of runs that failed."""
-    node: str
-    """The node that is away, if that is the reason."""
-    detail: str
-    silence: SilenceShape | None
-    """The active silence that covers it for all channels, a taken one first."""
-    flapping: bool
-    """Whether the job keeps failing and recovering."""
-
-
 class AlarmShape(msgspec.Struct, frozen=True):
     """A fault of the cluster."""
 
@@ -97,6 +78,8 @@ class AlarmShape(msgspec.Struct, frozen=True):
     since: Timestamp
     by: str
     """The server that noticed it."""
+    node: str
+    """The node that it is about, whose silences cover it. Empty if it is about none."""
 
 
 class MemberCountsShape(msgspec.Struct, frozen=True):
@@ -189,7 +172,7 @@ class OverviewShape(msgspec.Struct, frozen=True):
     jobs: JobCountsShape
     in_flight: InFlightCountsShape
     outages: list[OutageShape]
-    """Up to 20 jobs that don't work, the latest outage first."""
+    """Up to 20 jobs that don't work, the worst first."""
     silences: list[SilenceShape]
     """Those that are not over, the oldest first."""
     runs: list[RunInShortShape]
@@ -223,22 +206,6 @@ def run_shape(execution: Execution, usual_seconds: float | UnsetType | None = UN
     )
 
 
-def outage_shape(context: Context, job: str, outage: Outage, visibility: Visibility) -> OutageShape:
-    services = context.services
-    state = state_of(services.mirror, job)
-    id = context.job_json.silences().of(job, state)
-    return OutageShape(
-        job=job,
-        problem=outage.problem,
-        since=rfc3339(outage.since),
-        count=outage.count,
-        node=outage.node,
-        detail=outage.detail,
-        silence=silence_shape(id, services.mirror.silences[id].value, visibility, services.now()) if id else None,
-        flapping=state.flaps,
-    )
-
-
 class OverviewRoutes:
     """The route of the overview. `/v1/events?only=overview` also sends its `body`."""
 
@@ -248,6 +215,7 @@ class OverviewRoutes:
         self._mirror = context.services.mirror
         self._last_days = last_days
         self._next_fires = PerVisibility(lambda visibility: NextFires(self._mirror, context.job_json, visibility))
+        self._outages = Outages(context)
         self._history_check = HistoryCheck(context.services.history)
 
     def routes(self) -> list[web.RouteDef]:
@@ -271,6 +239,7 @@ class OverviewRoutes:
         for task in (reading, finding, checking):
             if task.done():
                 await task  # raises the task's exception, if any
+        _, outages = await self._outages.worst(visibility, SHOWN_OUTAGES)
         complete = reading.done() and next_fires.known
         now = self._services.now()
         cluster, mirror = self._services.cluster, self._mirror
@@ -292,7 +261,7 @@ class OverviewRoutes:
             issues=[*self._services.faults()],
             warnings=[*self._services.warnings()],
             alarms=[
-                AlarmShape(name, _text(alarm, visibility), rfc3339(alarm.since), alarm.by)
+                AlarmShape(name, _text(alarm, visibility), rfc3339(alarm.since), alarm.by, node_of_alarm(name))
                 for name, alarm in mirror.open_alarms.items()
             ],
             lag=round(next_fires.lag(now) / SECOND, 1),
@@ -306,7 +275,7 @@ class OverviewRoutes:
             ),
             jobs=self._jobs(visibility),
             in_flight=InFlightCountsShape(states[State.RUNNING], states[State.DISPATCHED], states[State.QUEUED]),
-            outages=self._outages(visibility),
+            outages=outages,
             silences=silence_shapes(self._context, visibility),
             runs=[run_shape(run, self._usual_seconds(run.job)) for run in running[-SHOWN_RUNS:]][::-1],
             problems=[run_shape(run) for run in last_day.problems()[:SHOWN_RUNS]],
@@ -330,13 +299,6 @@ class OverviewRoutes:
             shadow=sum(entry.value.shadow for entry in jobs.values()),
             moving=sum(job.name in jobs for job, _ in moving_jobs(self._mirror)),
         )
-
-    def _outages(self, visibility: Visibility) -> list[OutageShape]:
-        """Return the outages that began last."""
-        states = self._mirror.states
-        outages = ((name, states[name].value.outage) for name in visibility.outages)
-        latest = heapq.nlargest(SHOWN_OUTAGES, ((outage.since, name, outage) for name, outage in outages if outage))
-        return [outage_shape(self._context, name, outage, visibility) for _, name, outage in latest]
 
 
 _ENDS: Final = DayCountsShape.__struct_fields__

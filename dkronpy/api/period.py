@@ -4,19 +4,23 @@ from __future__ import annotations
 
 import asyncio
 import heapq
+import logging
+import re
 from collections.abc import Iterable, Sequence
 from typing import Final
 
 import msgspec
 from aiohttp import web
 from msgspec import UNSET, UnsetType
+from msgspec.structs import asdict, replace
 
 from dkronpy.api.access import PerVisibility, Visibility, needs
 from dkronpy.api.answers import answer, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.executions import last_lines
 from dkronpy.api.last_day import MINUTES, LastDay
-from dkronpy.api.overview import OutageShape, RunInShortShape, outage_shape, run_shape
+from dkronpy.api.outages import Outages, OutageShape
+from dkronpy.api.overview import RunInShortShape, run_shape
 from dkronpy.api.period_counts import RESULTS, BucketsShape, Period, PeriodCounter
 from dkronpy.api.requests import time
 from dkronpy.api.shapes import Timestamp, time_or_null
@@ -25,10 +29,15 @@ from dkronpy.catalog.mirror import Change
 from dkronpy.history.contract import Query
 from dkronpy.model.access import Need
 from dkronpy.model.execution import Execution, State
+from dkronpy.model.job import Job
 from dkronpy.model.notification import Outage, Problem
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import MINUTE
+from dkronpy.notify.message import one_line
 from dkronpy.planning.run import MAX_EXECUTIONS, Run
+from dkronpy.store.contract import StoreError
+
+log = logging.getLogger(__name__)
 
 # ---- The jobs that don't work, and those that failed in a period and work again, each with its newest bad run.
 
@@ -42,8 +51,10 @@ _BAD: Final = frozenset({State.FAILED, State.TIMED_OUT, State.LOST, State.MISSED
 _TRIES: Final = 5
 """How many of a job's failed executions are looked at to find one that was not retried."""
 _NOT_GOOD: Final = frozenset(State) - {State.SUCCESS}
-_ORDER: Final = {Problem.FAILED: 0, Problem.MISSED: 0, Problem.LATE: 1, Problem.LONG: 1, Problem.UNUSUAL: 2}
-"""The gravest problems first."""
+_MAX_NOTE: Final = 200
+"""The most characters of a job's notes."""
+_MARKS: Final = re.compile(r"^(?:[>*+-]\s+)+|\*\*|`|\[([^][]*)\]\([^()]*\)")
+"""Markdown's marks for lists, quotes, bold text, code and links. The group is the text of a link."""
 
 
 class BrokenJobShape(OutageShape, frozen=True):
@@ -54,6 +65,16 @@ class BrokenJobShape(OutageShape, frozen=True):
     last_line: str
     """The last line of the output of `run`."""
     run: RunInShortShape | UnsetType
+    owner: str
+    """The job's `owner`, or else its `owner_email`."""
+    notes: str
+    """The first line of the job's notes that is no heading, as plain text of at most 200 characters."""
+    created_at: Timestamp | None
+    updated_at: Timestamp | None
+    updated_by: str
+    """Who changed the job last, or created it. Empty if that is not known."""
+    may_run: bool = False
+    """Whether the caller may run the job, and so take or silence it."""
 
 
 class RecoveredJobShape(msgspec.Struct, frozen=True):
@@ -78,29 +99,43 @@ class Troubles:
         self._context = context
         self._mirror = context.services.mirror
         self._reader = context.executions
+        self._outages = Outages(context)
 
     async def broken(self, period: Period, visibility: Visibility) -> tuple[int, list[BrokenJobShape]]:
-        """Return how many of the outages that last began before the end of the period, and the gravest and newest of
-        them."""
-        jobs, states = visibility.jobs, self._mirror.states
-        broken = [
-            (name, outage)
-            for name in visibility.outages
-            if name in jobs and (outage := states[name].value.outage) is not None and outage.since <= period.until
+        """Return how many of the outages that last began before the end of the period, and the worst of them."""
+        count, worst = await self._outages.worst(visibility, SHOWN, period.until)
+        shown = [  # they may have changed in the meantime
+            (shape, stored.value, outage)
+            for shape in worst
+            if (stored := visibility.jobs.get(shape.job)) and (outage := state_of(self._mirror, shape.job).outage)
         ]
-        first = heapq.nsmallest(SHOWN, broken, key=lambda one: (_ORDER[one[1].problem], -one[1].since, one[0]))
-        runs = await self._runs(first)
+        runs = await self._runs((job.name, outage) for _, job, outage in shown)
         lines = await last_lines(self._reader, visibility, [run for run in runs if run is not None])
-        return len(broken), [
+        authors = await asyncio.gather(*(self._author(job) for _, job, _ in shown))
+        return count, [
             BrokenJobShape(
-                **msgspec.structs.asdict(outage_shape(self._context, name, outage, visibility)),
-                external=jobs[name].value.external,
+                **asdict(shape),
+                external=job.external,
                 run=UNSET if run is None else run_shape(run),
                 last_line="" if run is None else lines[run.key],
+                owner=job.owner or job.owner_email,
+                notes=_first_line(job.notes),
+                created_at=time_or_null(job.created),
+                updated_at=time_or_null(job.since),
+                updated_by=author,
             )
-            for (name, outage), run in zip(first, runs, strict=True)
-            if name in jobs  # it may have been deleted in the meantime
+            for (shape, job, _), run, author in zip(shown, runs, authors, strict=True)
         ]
+
+    async def _author(self, job: Job) -> str:
+        """Return who changed a job last; "" while the store is away, because the rest is known without it."""
+        if not self._mirror.healthy:
+            return ""
+        try:
+            return await self._context.services.catalog.jobs.author(job)
+        except StoreError as error:
+            log.warning("can't read who changed the job: %s", error, extra={"job": job.name})
+            return ""
 
     async def recovered(self, period: Period, visibility: Visibility) -> tuple[list[RecoveredJobShape], bool]:
         """Return the jobs that failed last, and whether all failures in the period were examined."""
@@ -183,11 +218,18 @@ class Troubles:
             return None
         start, length = run.group + 1, MINUTE
         while start < newest[0].group:  # lists begin with the newest run: look for the first one in growing steps
-            step = msgspec.structs.replace(later, since=start, until=start + length - 1)
+            step = replace(later, since=start, until=start + length - 1)
             if runs := (await self._reader.page(step, limit=_PAGE))[0]:
                 return runs[-1].finished
             start, length = start + length, length * 8
         return newest[0].finished
+
+
+def _first_line(notes: str) -> str:
+    """Return the first line of a text in Markdown that says something, without its marks."""
+    lines = (line.strip() for line in notes.splitlines())
+    line = next((line for line in lines if line.strip("=-*_") and not line.startswith(("#", "```", "~~~"))), "")
+    return one_line(_MARKS.sub(r"\1", line), _MAX_NOTE)
 
 
 # ---- GET /v1/period: what happened in a period, and what is still broken.
@@ -218,7 +260,7 @@ class PeriodShape(msgspec.Struct, frozen=True):
     broken_count: int
     """How many jobs broke before the end of the period and still don't work."""
     broken: list[BrokenJobShape]
-    """Up to 50 of these jobs, the gravest and latest problems first. `run` is the newest run with the problem. It is
+    """Up to 50 of these jobs, the worst first. `run` is the newest run with the problem. It is
     left out if the history no longer has it."""
     recovered: list[RecoveredJobShape]
     """Up to 50 jobs that failed in the period and are not broken now, the latest failures first."""
@@ -251,7 +293,9 @@ class PeriodRoutes:
         self._answers = {asked: kept for asked, kept in self._answers.items() if kept[0] > now}
         if wanted not in self._answers:
             self._answers[wanted] = now + SHARED, asyncio.create_task(self._look(period, visibility))
-        return answer(request, await asyncio.shield(self._answers[wanted][1]))
+        shared = await asyncio.shield(self._answers[wanted][1])
+        broken = [replace(one, may_run=visibility.allows(Need.RUN, one.job)) for one in shared.broken]
+        return answer(request, replace(shared, broken=broken))
 
     async def _look(self, period: Period, visibility: Visibility) -> PeriodShape:
         buckets, delays_known = await self._counter.count(period, visibility)

@@ -20,6 +20,7 @@ from dkronpy.model.document import written_fields
 from dkronpy.model.execution import Execution, Origin, ParentRun, Reason, State, Trigger
 from dkronpy.model.job import Job, JobState, JobStatus
 from dkronpy.model.member import Member, MemberStatus
+from dkronpy.model.notification import Problem
 from dkronpy.model.records import Drain, Pause
 from dkronpy.model.times import rfc3339
 from dkronpy.planning.counters import usual_duration
@@ -52,6 +53,7 @@ CheckResult = Annotated[
     ),
 ]
 StatusText = Annotated[str, one_of(*(status.name.lower() for status in MemberStatus))]
+JobProblem = Annotated[Problem, one_of(*(each for each in Problem if each not in (Problem.FAULT, Problem.TEST)))]
 Availability = Literal["ok", "unavailable"]
 
 
@@ -76,11 +78,18 @@ _FIRST: Final = (
 """Dkron's fields in Dkron's order, followed by our oldest ones."""
 _LAST: Final = (
     "source", "removed_from", "created_at", "updated_at", "running", "waiting", "missed_count", "last_missed",
-    "usual_seconds", "flapping", "silenced", "taken_by", "blocked_by",
+    "usual_seconds", "flapping", "silenced", "taken_by", "blocked_by", "outage",
 )  # fmt: skip
 JOB_FIELDS: Final = tuple(dict.fromkeys((*_FIRST, *(field.name for field in written_fields(Job)), *_LAST)))
 """The fields of a job in the API, in order. New fields of `Job` come after the older ones."""
 _IN_ORDER: Final = dict.fromkeys(JOB_FIELDS)
+
+
+class JobOutageShape(msgspec.Struct, frozen=True, gc=False):
+    """What is wrong with a job, and since when."""
+
+    problem: JobProblem
+    since: Timestamp
 
 
 class JobStateShape(TypedDict):
@@ -114,6 +123,8 @@ class JobStateShape(TypedDict):
     """Who has taken its failure; empty if nobody has."""
     blocked_by: list[str]
     """The broken ancestors that keep it from running."""
+    outage: JobOutageShape | None
+    """Null unless it is broken now."""
 
 
 def job_shape(
@@ -130,6 +141,7 @@ def job_shape(
 ) -> dict[str, Any]:
     """Return a job with its state. `next` is in ns. `running` counts the executions that have not ended; `waiting`
     counts those of them that wait for their turn or for a node."""
+    outage = state.outage
     current: JobStateShape = {
         "id": job.name,
         "success_count": state.success_count,
@@ -151,6 +163,7 @@ def job_shape(
         "silenced": silenced,
         "taken_by": taken_by,
         "blocked_by": sorted(blocked_by),
+        "outage": None if outage is None or outage.ended else JobOutageShape(outage.problem, rfc3339(outage.since)),
     }
     return {
         **_IN_ORDER,

@@ -7,7 +7,7 @@ from typing import Annotated, TypeVar
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.access import Visibility, by, check_silence, needs
+from dkronpy.api.access import EVERYBODY, Visibility, by, caller, check_silence, needs
 from dkronpy.api.answers import Problem, answer, no_job
 from dkronpy.api.context import Context
 from dkronpy.api.idempotency import gone, once
@@ -49,6 +49,9 @@ class SilenceShape(msgspec.Struct, frozen=True):
     """Whether `created_by` has taken the failure of its job."""
     created_at: Timestamp
     created_by: str
+    """Who made it. For a failure that was handed over: who has it."""
+    handed_over_by: str
+    """Who has passed the failure to `created_by`. Empty if nobody has."""
     active: bool
     """Whether it applies now."""
     active_until: Timestamp | None
@@ -70,6 +73,7 @@ def silence_shape(id: str, silence: Silence, visibility: Visibility, now: int) -
         taken=silence.taken,
         created_at=rfc3339(silence.since),
         created_by=silence.by,
+        handed_over_by=silence.handed_over_by,
         active=until is not None,
         active_until=time_or_null(until),
         next_window_at=time_or_null(next_window(silence, now)),
@@ -162,9 +166,10 @@ class SilenceRoutes:
 
 
 async def _spec(kind: type[_Spec], request: web.Request) -> _Spec:
-    """Read the body. Unknown fields are errors: without a misspelt condition, a silence would cover more. Raises
-    SpecError and Problem."""
+    """Read the body. Unknown fields are errors: without a misspelt condition, a silence would cover more. Those who
+    have signed in can't choose a name. Raises SpecError and Problem."""
     data = await json_object(request)
     if errors := unknown_fields(kind, data):
         raise SpecError(errors)
-    return validated(kind, data)
+    spec = validated(kind, data)
+    return spec if caller(request) is EVERYBODY else msgspec.structs.replace(spec, name="")

@@ -24,15 +24,13 @@ from dkronpy.catalog.requests import LinkExpired, LinkNotFound
 from dkronpy.catalog.silences import trouble_since
 from dkronpy.catalog.writing import JobError
 from dkronpy.model.access import Need
-from dkronpy.model.silence import TAKEN_FOR, TakeSpec
+from dkronpy.model.silence import MAX_PERSON, TAKEN_FOR, TakeSpec
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND, show_span
 from dkronpy.store.contract import StoreError
 
 log = logging.getLogger(__name__)
 
-MAX_NAME: Final = 60
-"""Characters kept of a person's name."""
 _STYLE: Final = (
     ":root{color-scheme:light dark}"
     "body{font:1.1rem/1.5 system-ui,sans-serif;max-width:28rem;margin:2rem auto;padding:0 1rem;overflow-wrap:anywhere}"
@@ -109,7 +107,7 @@ def _page(title: str, *paragraphs: str, button: str = "", status: int = 200) -> 
         title=escape(title),
         style=_STYLE,
         text="\n".join(f"<p>{escape(paragraph)}</p>" for paragraph in paragraphs),
-        form=_FORM.format(most=MAX_NAME, button=button) if button else "",
+        form=_FORM.format(most=MAX_PERSON, button=button) if button else "",
     )
     return web.Response(text=page, status=status, content_type="text/html", headers=_HEADERS)
 
@@ -121,4 +119,4 @@ def _ago(time: int, now: int) -> str:
 def _name_in(form: bytes) -> str:
     """Return the name in a form, as one line of printable text."""
     name = parse_qs(form.decode(errors="replace")).get("name", [""])[0]
-    return "".join(filter(str.isprintable, " ".join(name.split())[:MAX_NAME])).strip()
+    return "".join(filter(str.isprintable, " ".join(name.split())[:MAX_PERSON])).strip()

@@ -239,6 +239,11 @@ class Jobs(Writer):
                 return edits
             after = page.entries[-1].key
 
+    async def author(self, job: Job) -> str:
+        """Return who wrote this definition of a job; "" if that is no longer known."""
+        entry = await self._store.get(self._keys.edit(job.name, job.since))
+        return "" if entry is None else self._keys.edit.decode(entry.value).by
+
     async def _deleted_at(self, name: str) -> int:
         """Return the time of a deleted job's newest edit, its deletion. If a clock was ahead, that may lie in the
         future."""

@@ -98,21 +98,21 @@ class Silences(Writer):
                 raise SpecError(errors)
             return silence
 
-        return await self._add(make)
+        return await self._add(make, by)
 
     async def take(self, job: str, spec: TakeSpec, *, by: str) -> tuple[str, Silence]:
-        """Take a job's failure, also from somebody else. Raises JobNotFound, NotBroken, and JobError if there are too
-        many silences."""
+        """Take a job's failure, also from or for somebody else. Raises JobNotFound, NotBroken, and JobError if there
+        are too many silences."""
 
         def make(now: int) -> Silence:
             if job not in self._mirror.jobs:
                 raise JobNotFound(job)
             if trouble_since(state_of(self._mirror, job)) is None:
                 raise NotBroken("", f"job {job!r} is not broken: to hear nothing of its next failure, silence it")
-            until = now + spec.duration
-            return Silence((job,), until=until, until_success=True, reason=spec.reason, taken=True, since=now, by=by)
+            taken = (old for old in self._mirror.silences_of(job).values() if old.taken and not is_over(old, now))
+            return spec.silence(job, now, by, next((old.reason for old in taken), ""))
 
-        return await self._add(make)
+        return await self._add(make, by)
 
     async def delete(self, id: str, *, by: str) -> Silence | None:
         """End a silence, and return it as it was; None if there is none."""
@@ -124,7 +124,7 @@ class Silences(Writer):
         old, _ = await self._update(self._keys.silence, id, lambda _: None, audit)
         return old
 
-    async def _add(self, make: Callable[[int], Silence]) -> tuple[str, Silence]:
+    async def _add(self, make: Callable[[int], Silence], by: str) -> tuple[str, Silence]:
         """Store what `make` returns for the time (ns). The commit rewrites `lineage`, so that neither the deletion of
         its job nor somebody else who takes the failure overlooks it."""
         keys, mirror = self._keys, self._mirror
@@ -146,7 +146,7 @@ class Silences(Writer):
                 Put(keys.silence(id), encode(silence)),
                 *(Delete(keys.silence(other)) for other in replaced),
                 Put(keys.lineage, f"{silence.since} {job}".encode()),
-                self._audit(silence.by, action, ObjectKind.SILENCE, job, detail=_summary(silence)),
+                self._audit(by, action, ObjectKind.SILENCE, job, detail=_names(silence, by) + _summary(silence)),
             ]
             if await self._commit(guards, operations, Deed(job, id)) is not None:
                 return id, silence
@@ -198,6 +198,12 @@ def _bad_times(silence: Silence, now: int) -> Iterator[tuple[str, str]]:
         yield "until", f"has passed: write a time after {rfc3339(now)[:19]}Z"
     elif is_over(silence, now):
         yield "windows", "none of them lies between now and the end of the silence: correct their times"
+
+
+def _names(silence: Silence, by: str) -> str:
+    """Return the beginning of an audit entry's detail: the names in a silence that are not its author's."""
+    author = silence.handed_over_by or silence.by
+    return (f"as {author}, " if author != by else "") + (f"for {silence.by}, " if silence.handed_over_by else "")
 
 
 def _summary(silence: Silence) -> str:

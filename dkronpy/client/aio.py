@@ -481,7 +481,8 @@ class AsyncClient:
         return await self._ask("DELETE", f"/v1/silences/{quote(id, safe='')}")
 
     async def acknowledge(self, job: str, body: Mapping[str, Any] | None = None) -> Silence:
-        """Take a job's failure. `body` may have `for` and `reason`. Raises `Conflict` if the job is not broken."""
+        """Take a job's failure. `body` may have `for`, `reason`, `name`, and `to` for the colleague who gets it.
+        Raises `Conflict` if the job is not broken."""
         return await self._ask("POST", f"{_job(job)}/acknowledgement", body=body or {})
 
     async def unacknowledge(self, job: str) -> Silence:

@@ -491,7 +491,8 @@ class Client:
         return self._ask("DELETE", f"/v1/silences/{quote(id, safe='')}")
 
     def acknowledge(self, job: str, body: Mapping[str, Any] | None = None) -> Silence:
-        """Take a job's failure. `body` may have `for` and `reason`. Raises `Conflict` if the job is not broken."""
+        """Take a job's failure. `body` may have `for`, `reason`, `name`, and `to` for the colleague who gets it.
+        Raises `Conflict` if the job is not broken."""
         return self._ask("POST", f"{_job(job)}/acknowledgement", body=body or {})
 
     def unacknowledge(self, job: str) -> Silence:

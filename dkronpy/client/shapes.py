@@ -658,6 +658,8 @@ class Job(TypedDict):
     """Who has taken its failure; empty if nobody has."""
     blocked_by: list[str]
     """The broken ancestors that keep it from running."""
+    outage: dict[str, str] | None
+    """Null unless it is broken now."""
 
 
 class JoinCommand(TypedDict):
@@ -983,6 +985,9 @@ class Silence(TypedDict):
     """Whether `created_by` has taken the failure of its job."""
     created_at: str
     created_by: str
+    """Who made it. For a failure that was handed over: who has it."""
+    handed_over_by: str
+    """Who has passed the failure to `created_by`. Empty if nobody has."""
     active: bool
     """Whether it applies now."""
     active_until: str | None

@@ -307,6 +307,12 @@ class Alarm(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The beginning of `text`, which says what is wrong and names no job."""
 
 
+def node_of_alarm(name: str) -> str:
+    """Return the node that the alarm of this name is about; "" if there is none."""
+    kind, _, node = name.partition("/")
+    return "" if kind in ("channel", "standby") else node
+
+
 def title_of(title: str, text: str) -> str:
     """Return the title of an alarm or of its outage. Releases up to 0.2.0 record none: theirs is the first sentence."""
     return title or text.partition(". ")[0].rstrip(".") + "."

@@ -57,6 +57,8 @@ class Silence(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Whether `by` has taken the failure of its one job."""
     since: int = 0
     by: str = ""
+    handed_over_by: str = ""
+    """Who has passed the failure to `by`; "" if they took it themselves."""
 
     @property
     def job(self) -> str:
@@ -84,6 +86,19 @@ def _lasting(ns: int) -> int:
 
 _Lasting = Annotated[Duration, AfterValidator(_lasting)]
 
+MAX_PERSON: Final = 60
+"""The most characters in a person's name."""
+
+
+def _person(name: str) -> str:
+    name = " ".join(name.split())
+    if not name.isprintable():
+        raise ValueError("has characters that can't be shown: write a name")
+    return name
+
+
+_Person = Annotated[str, Field(max_length=MAX_PERSON), AfterValidator(_person)]
+
 
 class SilenceSpec(Document, frozen=True, gc=False, omit_defaults=True):
     """A request for a silence."""
@@ -96,6 +111,8 @@ class SilenceSpec(Document, frozen=True, gc=False, omit_defaults=True):
     until_success: bool | None = None
     windows: Blackouts = ()
     reason: Text = ""
+    name: _Person = ""
+    """The name to show instead of the author's."""
 
     def check(self) -> None:
         if not (self.jobs or self.nodes or self.channels):
@@ -114,11 +131,30 @@ class SilenceSpec(Document, frozen=True, gc=False, omit_defaults=True):
             raise SpecError([("until_success", "needs exactly one job, without *: use for or until instead")])
         if not (until or until_success or self.windows):
             raise SpecError([("for", "is missing: say how long the silence lasts, such as 2h")])
-        return msgspec.structs.replace(silence, until_success=until_success, since=now, by=by)
+        return msgspec.structs.replace(silence, until_success=until_success, since=now, by=self.name or by)
 
 
 class TakeSpec(Document, frozen=True, gc=False, omit_defaults=True):
-    """A request to take a failure."""
+    """A request to take a failure, or to pass it to somebody else."""
 
     duration: _Lasting = msgspec.field(default=TAKEN_FOR, name="for")
-    reason: Text = ""
+    reason: Text | None = None
+    """None keeps the note of whoever has it now."""
+    name: _Person = ""
+    """The name to show instead of the author's."""
+    to: _Person = ""
+    """Who gets it, if not the author."""
+
+    def silence(self, job: str, now: int, by: str, note: str) -> Silence:
+        """Return the silence that begins now (ns). `note` is the reason of the one that it replaces."""
+        author = self.name or by
+        return Silence(
+            (job,),
+            until=now + self.duration,
+            until_success=True,
+            reason=note if self.reason is None else self.reason,
+            taken=True,
+            since=now,
+            by=self.to or author,
+            handed_over_by="" if self.to in ("", author) else author,
+        )

@@ -9,7 +9,7 @@ from itertools import chain
 from typing import Final
 
 from dkronpy.model.job import JobState
-from dkronpy.model.notification import Alarm, Notification, Outage, Subject
+from dkronpy.model.notification import Alarm, Notification, Outage, Subject, node_of_alarm
 from dkronpy.model.silence import Silence
 from dkronpy.model.told import Absences, Receiver
 from dkronpy.model.units import SECOND
@@ -18,8 +18,6 @@ from dkronpy.planning.oncall.silences import silencing
 
 _FIRST_LOOK: Final = 10 * SECOND
 """How long (ns) a new leader gives the nodes to connect before it judges who is away."""
-_NOT_OF_NODES: Final = ("channel", "standby")
-"""The kinds of alarms whose names have a second part that is not a node."""
 
 
 @dataclass(slots=True)
@@ -209,8 +207,8 @@ class Agenda:
         if outage.of_job:
             job, nodes = subject.name, outage.where
         else:
-            kind, _, node = subject.name.partition("/")
-            job, nodes = "", (node,) if node and kind not in _NOT_OF_NODES else ()
+            node = node_of_alarm(subject.name)
+            job, nodes = "", (node,) if node else ()
         return silencing(chain(self._of_job.get(subject.name, ()), self._of_job.get("", ())), job, nodes, channel, now)
 
     def holds_back(self, notification: Notification, now: int) -> bool:

@@ -263,11 +263,13 @@ async def test_reports_alarms_and_outages(node: ApiNode, api: TestClient) -> Non
     await node.state("job2", outage=msgspec.structs.replace(broken, ended=SEEN + 1))
     found = await (await api.get("/v1/overview")).json()
     since = "2023-11-14T22:13:20Z"
-    assert found["alarms"] == [{"name": "disk-n1", "text": "The disk of n1 is full.", "since": since, "by": "n1"}]
+    assert found["alarms"] == [
+        {"name": "disk-n1", "text": "The disk of n1 is full.", "since": since, "by": "n1", "node": ""}
+    ]
     assert found["jobs"]["in_outage"] == 1
     assert found["outages"] == [
         {"job": "job1", "problem": "missed", "since": since, "count": 1, "node": "n2", "detail": ""}
-        | {"silence": None, "flapping": False}
+        | {"silence": None, "flapping": False, "urgent": False, "blocks": 0}
     ]
     for wanted, name in (("true", "job1"), ("false", "job2")):
         assert [job["name"] for job in await (await api.get(f"/v1/jobs?outage={wanted}")).json()] == [name]

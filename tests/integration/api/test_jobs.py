@@ -104,6 +104,7 @@ async def test_create_a_job_with_curl(api: TestClient) -> None:
         "silenced": False,
         "taken_by": "",
         "blocked_by": [],
+        "outage": None,
     }
     async with api.get("/v1/jobs/job1") as response:
         assert await response.json() == made

@@ -57,6 +57,7 @@ async def test_a_silence_lasts_until_its_end(node: ApiNode, api: TestClient) -> 
         "taken": False,
         "created_at": rfc3339(NOW),
         "created_by": "api",
+        "handed_over_by": "",
         "active": True,
         "active_until": rfc3339(NOW + 2 * HOUR),
         "next_window_at": None,
@@ -191,6 +192,41 @@ async def test_a_failure_is_taken_and_given_back(node: ApiNode, api: TestClient)
     assert await (await api.delete(path)).json() == second
     assert (await read(api, "/v1/jobs/job1"))["taken_by"] == ""
     assert "nobody has taken" in await problem(await api.delete(path), 404)
+
+
+async def test_a_failure_is_handed_over_with_its_note(node: ApiNode, api: TestClient) -> None:
+    await create(api)
+    await node.state("job1", outage=BROKEN)
+
+    async def take(**body: str) -> tuple[str, str, str]:
+        taken = await (await api.post("/v1/jobs/job1/acknowledgement", json=body)).json()
+        assert (await read(api, "/v1/jobs/job1"))["taken_by"] == taken["created_by"]
+        node.now += MINUTE
+        return taken["created_by"], taken["handed_over_by"], taken["reason"]
+
+    assert await take(name=" ann\n") == ("ann", "", "")
+    assert await take(name="ann", to="bob", reason="the disk is ordered") == ("bob", "ann", "the disk is ordered")
+    assert await take(name="cy") == ("cy", "", "the disk is ordered")
+    assert await take(name="cy", to="cy", reason="") == ("cy", "", "")
+    acts = await read(api, "/v1/activity?kind=silence")
+    assert [(act["by"], act["detail"].partition(", until")[0]) for act in reversed(acts)] == [
+        ("api", "as ann"), ("api", "as ann, for bob"), ("api", "as cy"), ("api", "as cy")
+    ]  # fmt: skip
+    assert (await silence(api, "1h", nodes=["n1"], name="ann"))["created_by"] == "ann"
+    for field, name in (("to", "b" * 61), ("name", "ann\x07")):
+        await problem(await api.post("/v1/jobs/job1/acknowledgement", json={field: name}), 400, field)
+
+
+async def test_those_who_have_signed_in_keep_their_name(node: ApiNode, signed_in: SignedIn) -> None:
+    await signed_in.job("job1")
+    await node.state("job1", outage=BROKEN)
+    await signed_in.role("team", level="runner")
+    ann = await signed_in.token("ann", "team")
+    taken = await (await ann.post("/v1/jobs/job1/acknowledgement", json={"name": "cy", "to": "bob"})).json()
+    assert (taken["created_by"], taken["handed_over_by"]) == ("bob", "ann")
+    (act,) = await read(signed_in.admin, "/v1/activity?kind=silence")
+    assert (act["by"], act["detail"].partition(", until")[0]) == ("ann", "for bob")
+    assert (await silence(ann, "1h", jobs=["job1"], name="cy"))["created_by"] == "ann"
 
 
 async def test_of_those_who_take_a_failure_at_once_one_has_it(node: ApiNode, api: TestClient) -> None:

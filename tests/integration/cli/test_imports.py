@@ -142,7 +142,7 @@ def test_takes_the_jobs_of_another_dkronpy_server_as_they_are(agent: Agent, dkro
         assert {name: [change["kind"] for change in job["changes"]] for name, job in taken.items()} == {
             "load": ["missing"], "index": [], "a-report": [], "twice": []
         }  # fmt: skip
-        new = ("created_at", "updated_at", "next", "blocked_by")  # an import brings no outage along
+        new = ("created_at", "updated_at", "next", "blocked_by", "outage")  # an import brings no outage along
         there, here = (
             {name: {key: value for key, value in job.items() if key not in new} for name, job in jobs(server).items()}
             for server in (other, agent)

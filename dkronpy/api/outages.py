@@ -1,0 +1,109 @@
+"""The jobs that don't work, the worst first."""
+
+from __future__ import annotations
+
+import heapq
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from dkronpy.api.access import Visibility
+from dkronpy.api.context import Context
+from dkronpy.api.job_json import NEVER, unhurried
+from dkronpy.api.shapes import JobProblem, Timestamp
+from dkronpy.api.silences import SilenceShape, silence_shape
+from dkronpy.catalog.chains import blockers, jobs_below
+from dkronpy.catalog.job_names import state_of
+from dkronpy.catalog.mirror import Change
+from dkronpy.model.notification import Problem, Urgency
+from dkronpy.model.times import rfc3339
+
+_GRAVITY: Final = {Problem.FAILED: 0, Problem.MISSED: 0, Problem.LATE: 1, Problem.LONG: 1, Problem.UNUSUAL: 2}
+"""The gravest problems have the lowest numbers."""
+_CHAINS_AT_ONCE: Final = 50
+"""For how many jobs the ancestors are searched before other tasks get a turn."""
+
+
+class OutageShape(msgspec.Struct, frozen=True, gc=False):
+    """A job that does not work.
+
+    Lists of them begin with the worst. The first difference decides: it is urgent; nobody has taken or silenced it; it
+    fails or doesn't run, and is not just late or slow; it blocks more jobs; it has been broken for longer."""
+
+    job: str
+    problem: JobProblem
+    since: Timestamp
+    count: int
+    """The number of runs that failed."""
+    node: str
+    """The node that is away, if that is the reason."""
+    detail: str
+    silence: SilenceShape | None
+    """The active silence that covers it for all channels, a taken one first."""
+    flapping: bool
+    """Whether the job keeps failing and recovering."""
+    urgent: bool
+    """Whether the job's `notify.level` is `urgent`."""
+    blocks: int
+    """How many jobs can't run because of it."""
+
+
+class Outages:
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._mirror = context.services.mirror
+        self._blocked: Mapping[str, list[str]] | None = None
+        self._changes = 0
+        """Increases whenever `_blocked` is dropped."""
+        self._mirror.subscribe(self._changed)
+
+    async def worst(self, visibility: Visibility, most: int, until: int = NEVER) -> tuple[int, list[OutageShape]]:
+        """Return how many of the outages that somebody may see began up to `until` (ns), and the worst of them."""
+        blocked, silences, jobs = await self._blocked_jobs(), self._context.job_json.silences(), visibility.jobs
+        now, stored_silences = self._context.services.now(), dict(self._mirror.silences)
+        ranked = []
+        async for name in unhurried(list(visibility.outages)):
+            state = state_of(self._mirror, name)
+            if name not in jobs or (outage := state.outage) is None or outage.ended or outage.since > until:
+                continue
+            urgent = jobs[name].value.notify.level is Urgency.URGENT
+            silence = silences.of(name, state)
+            blocks = sum(map(visibility.sees, blocked.get(name, ())))
+            rank = (not urgent, silence != "", _GRAVITY[outage.problem], -blocks, outage.since, name)
+            ranked.append((rank, name, outage, silence, state.flaps, urgent, blocks))
+        return len(ranked), [
+            OutageShape(
+                job=name,
+                problem=outage.problem,
+                since=rfc3339(outage.since),
+                count=outage.count,
+                node=outage.node,
+                detail=outage.detail,
+                silence=silence_shape(id, stored_silences[id].value, visibility, now) if id else None,
+                flapping=flapping,
+                urgent=urgent,
+                blocks=blocks,
+            )
+            for _, name, outage, id, flapping, urgent, blocks in heapq.nsmallest(most, ranked)
+        ]
+
+    async def _blocked_jobs(self) -> Mapping[str, list[str]]:
+        """Return the jobs that wait for each broken one."""
+        if self._blocked is not None:
+            return self._blocked
+        mirror, changes = self._mirror, self._changes
+        blocked = defaultdict[str, list[str]](list)
+        dependents = {name for names in mirror.dependents.values() for name in names}
+        async for name in unhurried(dependents, _CHAINS_AT_ONCE):
+            for blocker in blockers(mirror, mirror.jobs[name].value) if name in mirror.jobs else ():
+                blocked[blocker].append(name)
+        if changes == self._changes:
+            self._blocked = blocked
+        return blocked
+
+    def _changed(self, changes: Sequence[Change]) -> None:
+        if any(change.kind == "jobs" or jobs_below(self._mirror, change) for change in changes):
+            self._blocked = None
+            self._changes += 1
