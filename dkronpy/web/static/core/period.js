@@ -1,13 +1,14 @@
-// The period whose data a view shows. It is part of the address: ?time=24h, night, yesterday or FROM..TO.
+// The period whose data a view shows. It is part of the address: ?time=24h, night, yesterday, weekend or FROM..TO.
 import { route, setQuery } from './router.js';
 
 const MINUTE = 60_000;
 const HOUR = 60 * MINUTE;
 const EVENING = 18;
 const MORNING = 8;
+const FRIDAY = 5;
 
 /** The periods to choose from, besides one from a time to another. */
-export const PERIODS = { '1h': 'Last hour', '24h': 'Last 24 hours', night: 'Last night', yesterday: 'Yesterday', '7d': 'Last 7 days' };
+export const PERIODS = { '1h': 'Last hour', '24h': 'Last 24 hours', night: 'Last night', yesterday: 'Yesterday', weekend: 'Weekend', '7d': 'Last 7 days' };
 
 /** The time (ms) at which an hour of a day begins on the viewer's clock; `days` from the day of `now`. */
 const clockTime = (now, days, hour) => {
@@ -15,12 +16,20 @@ const clockTime = (now, days, hour) => {
   return new Date(date.getFullYear(), date.getMonth(), date.getDate() + days, hour).getTime();
 };
 
+/** From Friday evening to Monday morning: the last weekend that has begun. */
+function weekend(now) {
+  const back = (new Date(now).getDay() - FRIDAY + 7) % 7;
+  const friday = clockTime(now, -back, EVENING) <= now ? -back : -7;
+  return { since: clockTime(now, friday, EVENING), until: clockTime(now, friday + 3, MORNING) };
+}
+
 /** {since, until} in ms of a period as the address names it; null where it is open, and for a text that names none. */
 export function boundsOf(text, now = Date.now()) {
   const recent = /^(\d{1,4})([hd])$/.exec(text);
   if (recent) return { since: Math.floor(now / MINUTE) * MINUTE - Number(recent[1]) * (recent[2] === 'd' ? 24 : 1) * HOUR, until: null };
   if (text === 'night') return { since: clockTime(now, -1, EVENING), until: clockTime(now, 0, MORNING) };
   if (text === 'yesterday') return { since: clockTime(now, -1, 0), until: clockTime(now, 0, 0) };
+  if (text === 'weekend') return weekend(now);
   const [since, until] = text.split('..').map((part) => Date.parse(part));
   return { since: since || null, until: until || null };
 }

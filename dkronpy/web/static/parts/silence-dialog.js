@@ -1,59 +1,85 @@
-// The dialog that silences jobs, a node or a channel by name.
+// The dialog that silences jobs, a node or a channel by name, and what it shares with those that take a failure.
 import { html, signal, useState } from '../lib.js';
 import { post } from '../core/api.js';
+import { givenName, isSignedIn } from '../core/person.js';
 import { Dialog, toast } from './dialog.js';
+
+// ---- Shared parts
+
+const asked = signal(null);
+
+/** Open a dialog with these properties. It stays open if the row with its button disappears. */
+export const openDialog = (component, props) => (asked.value = { component, props });
+
+export function SilenceQuestion() {
+  const shown = asked.value;
+  const close = () => asked.value === shown && (asked.value = null); // the next dialog may have opened
+  return shown && html`<${shown.component} ...${shown.props} onClose=${close} />`;
+}
+
+/** A form in a dialog. It shows the error if `send` fails. */
+export function RequestDialog({ title, action, send, onClose, children }) {
+  const [fault, setFault] = useState('');
+  const submit = (event) => {
+    event.preventDefault();
+    setFault('');
+    return send().catch((error) => setFault(error.message));
+  };
+  return html`<${Dialog} title=${title} onClose=${onClose}>
+    <form class="stack" onSubmit=${submit}>
+      ${children}
+      ${fault && html`<div class="error-box" role="alert">${fault}</div>`}
+      <div class="actions"><button type="button" class="button" onClick=${onClose}>Cancel</button>
+        <button type="submit" class="button primary">${action}</button></div>
+    </form>
+  <//>`;
+}
+
+/** `lengths` has the words for each value. */
+export function Lengths({ legend, lengths, chosen, onChoose }) {
+  return html`<fieldset class="modes"><legend>${legend}</legend>
+    ${Object.entries(lengths).map(([one, words]) => html`<label key=${one} class="mode"><input type="radio" name="length" value=${one}
+      checked=${chosen === one} onChange=${() => onChoose(one)} /><span>${words}</span></label>`)}</fieldset>`;
+}
+
+/** Asks for the user's name, unless they have signed in. */
+export function NameField({ optional = false, autofocus = false }) {
+  return !isSignedIn() && html`<div class="stack-small"><label for="own-name">Your name</label>
+    <input id="own-name" class="input" required=${!optional} autofocus=${autofocus} autocomplete="name" maxlength="60" defaultValue=${givenName.peek()}
+      onInput=${(event) => (givenName.value = event.target.value.trim().replace(/\s+/g, ' '))} /></div>`;
+}
+
+// ---- Silencing
 
 const LENGTHS = { '1h': '1 hour', '2h': '2 hours', '8h': '8 hours', '1d': '1 day', '7d': '1 week' };
 const EFFECTS = {
   jobs: 'Nobody hears of failures. Runs and checks go on.',
-  nodes: 'Nobody hears that the node is away, or of runs that fail only there. Runs and checks go on.',
+  nodes: 'Nobody hears of the node’s alarms, or of runs that fail only there. Runs and checks go on.',
   channels: 'This channel gets no messages. The others still do.',
 };
 
-const asked = signal(null);
-
-/** Open the dialog with these properties. It stays open if the row with its button disappears. */
-export const askToSilence = (props) => (asked.value = props);
-
-export function SilenceQuestion() {
-  return asked.value && html`<${SilenceDialog} ...${asked.value} onClose=${() => (asked.value = null)} />`;
-}
+export const askToSilence = (props) => openDialog(SilenceDialog, props);
 
 /** `kind` says what the `names` are: jobs, nodes or channels. `troubled`: whether it is one job that is broken or flaps. */
 export function SilenceDialog({ kind, names, troubled = false, onClose }) {
   const [length, setLength] = useState('2h');
   const [other, setOther] = useState('');
   const [reason, setReason] = useState('');
-  const [fault, setFault] = useState('');
-  const [busy, setBusy] = useState(false);
   const what = names.length > 1 ? `${names.length} ${kind}` : names[0];
   const lengths = { ...LENGTHS, ...(troubled && { success: 'Until it works again' }), other: 'Other' };
-  const submit = async (event) => {
-    event.preventDefault();
+  const send = async () => {
     const end = length === 'success' ? {} : { for: length === 'other' ? other : length };
-    setBusy(true);
-    try {
-      await post('silences', { [kind]: names, reason, until_success: troubled, ...end });
-    } catch (error) {
-      setBusy(false);
-      return setFault(error.message);
-    }
+    await post('silences', { [kind]: names, reason, name: givenName.value, until_success: troubled, ...end });
     toast(`Silenced ${what}.`);
-    return onClose();
+    onClose();
   };
-  return html`<${Dialog} title="Silence ${what}" onClose=${onClose}>
-    <form class="stack" onSubmit=${submit}>
-      <p>${EFFECTS[kind]} When the silence ends, people hear what is still broken.${troubled && ' It ends early if the job works again.'}</p>
-      ${fault && html`<div class="error-box" role="alert">${fault}</div>`}
-      <fieldset class="modes"><legend>How long</legend>
-        ${Object.entries(lengths).map(([one, words]) => html`<label key=${one} class="mode"><input type="radio" name="length" value=${one}
-          checked=${length === one} onChange=${() => setLength(one)} /><span>${words}</span></label>`)}</fieldset>
-      ${length === 'other' && html`<div><label for="silence-for">For</label>
-        <input id="silence-for" class="input" required placeholder="such as 30m or 3d" value=${other} onInput=${(event) => setOther(event.target.value)} /></div>`}
-      <div><label for="silence-reason">Reason</label>
-        <input id="silence-reason" class="input" autofocus value=${reason} onInput=${(event) => setReason(event.target.value)} /></div>
-      <div class="actions"><button type="button" class="button" onClick=${onClose}>Cancel</button>
-        <button type="submit" class="button primary" disabled=${busy}>Silence</button></div>
-    </form>
+  return html`<${RequestDialog} title="Silence ${what}" action="Silence" send=${send} onClose=${onClose}>
+    <p>${EFFECTS[kind]} When the silence ends, people hear what is still broken.${troubled && ' It ends early if the job works again.'}</p>
+    <${Lengths} legend="How long" lengths=${lengths} chosen=${length} onChoose=${setLength} />
+    ${length === 'other' && html`<div class="stack-small"><label for="silence-for">For</label>
+      <input id="silence-for" class="input" required placeholder="such as 30m or 3d" value=${other} onInput=${(event) => setOther(event.target.value)} /></div>`}
+    <div class="stack-small"><label for="silence-reason">Reason</label>
+      <input id="silence-reason" class="input" autofocus value=${reason} onInput=${(event) => setReason(event.target.value)} /></div>
+    <${NameField} optional />
   <//>`;
 }

@@ -1,13 +1,15 @@
 // Silences and taken failures: in words, as a list, and the buttons that begin and end them.
 import { html } from '../lib.js';
 import { useMayRun } from '../core/access.js';
-import { ask, jobPath, post } from '../core/api.js';
+import { ask } from '../core/api.js';
 import { overview } from '../core/live.js';
+import { myName } from '../core/person.js';
 import { href } from '../core/router.js';
 import { dayKey, now, show } from '../core/time.js';
 import { attempt, confirm } from './dialog.js';
+import { HandOverDialog, take } from './hand-over.js';
 import { Icon } from './icons.js';
-import { askToSilence } from './silence-dialog.js';
+import { askToSilence, openDialog } from './silence-dialog.js';
 
 // ---- In words
 
@@ -32,21 +34,44 @@ function scopeOf({ jobs, nodes, channels }) {
   ].filter(Boolean).join(' ');
 }
 
-/** Marks a row that is silenced, or says who has taken it. */
-export function Silenced({ takenBy }) {
-  return html`<span class="silenced small"><${Icon} name=${takenBy ? 'person' : 'bell-off'} /><span>${takenBy ? `Taken by ${takenBy}` : 'Silenced'}</span></span>`;
+/** Who has made a silence or has a failure, and their note. */
+const byWhom = ({ created_by: author, handed_over_by: passed, reason }) => [author && `by ${author}${passed ? `, from ${passed}` : ''}`, reason].filter(Boolean).join(': ');
+
+/** Taken by bob, from ann: the disk is ordered */
+export const whoHas = (silence) => `${kindOf(silence)} ${byWhom(silence)}`;
+
+/** Marks a row that is silenced, or says who has taken it. With the `silence` itself, it also says why. */
+export function Silenced({ silence, takenBy }) {
+  const words = silence ? whoHas(silence) : takenBy ? `Taken by ${takenBy}` : 'Silenced';
+  return html`<span class="silenced small"><${Icon} name=${takenBy || silence?.taken ? 'person' : 'bell-off'} /><span>${words}</span></span>`;
 }
 
 // ---- Buttons
 
-export const take = (job) => attempt(() => post(jobPath(job, 'acknowledgement'), {}), `You have taken ${job}. Reminders stop.`);
+const isMine = (silence) => silence.created_by === myName();
 
 /** The buttons for a job that is broken or flaps, if the user may run it. `plain` ones only have their icon. */
-export function TakeOrSilence({ job, taken, silenced, plain = false }) {
-  if (!useMayRun(job)) return null;
+export function TakeOrSilence({ job, ...others }) {
+  return useMayRun(job) && html`<${UntakenButtons} job=${job} ...${others} />`;
+}
+
+function UntakenButtons({ job, taken, silenced, plain = false }) {
   const silence = () => askToSilence({ kind: 'jobs', names: [job], troubled: true });
   return html`${!taken && html`<${Button} icon="person" word="Take" name=${job} plain=${plain} onClick=${() => take(job)} />`}
     ${!silenced && html`<${Button} icon="bell-off" word="Silence" name=${job} plain=${plain} onClick=${silence} />`}`;
+}
+
+/** The user hands their own failure over, and takes that of others over. */
+function PassButton({ silence, trouble }) {
+  const [job] = silence.jobs;
+  return isMine(silence) ? html`<${Button} icon="send" word="Hand over" name=${job} onClick=${() => openDialog(HandOverDialog, { silence, trouble })} />`
+    : html`<${Button} icon="person" word="Take over" name=${job} onClick=${() => take(job)} />`;
+}
+
+/** What somebody who may run a broken job can do about it. `silence` covers it or is null, and `trouble` describes it in a line. */
+export function FailureButtons({ job, silence, trouble }) {
+  if (!silence?.taken) return html`<${UntakenButtons} job=${job} silenced=${silence !== null} />`;
+  return html`<${PassButton} silence=${silence} trouble=${trouble} />${isMine(silence) && html`<${EndButton} silence=${silence} />`}`;
 }
 
 /** `kind` is nodes or channels. That concerns all jobs, so the user must be allowed to run them all. */
@@ -82,15 +107,16 @@ export function SilenceList({ silences }) {
   return html`<ul class="list troubles">${silences.map((silence) => html`<${SilenceRow} key=${silence.id} silence=${silence} />`)}</ul>`;
 }
 
-export function SilenceRow({ silence }) {
+/** `trouble` describes a taken failure in a line. */
+export function SilenceRow({ silence, trouble }) {
   const [job, ...others] = silence.jobs;
   const mayEnd = useMayRun(job ?? '*');
   const alone = job && !job.includes('*') && !others.length;
   return html`<li class="silence">
     <span class="state tone-quiet"><${Icon} name=${iconOf(silence)} />${kindOf(silence)}</span>
     <span class="what">${alone ? html`<a href=${href(['jobs', job])}>${scopeOf(silence)}</a>` : scopeOf(silence)}
-      <span class="cause">${[silence.created_by && `by ${silence.created_by}`, silence.reason].filter(Boolean).join(': ')}</span></span>
+      <span class="cause">${byWhom(silence)}</span></span>
     <span class="since">${lasting(silence)}${silence.windows.map(({ schedule, duration }) => schedule && html`<br /><code>${schedule}</code> for ${duration}`)}</span>
-    ${mayEnd && html`<span class="buttons"><${EndButton} silence=${silence} /></span>`}
+    ${mayEnd && html`<span class="buttons">${silence.taken && html`<${PassButton} silence=${silence} trouble=${trouble} />`}<${EndButton} silence=${silence} /></span>`}
   </li>`;
 }

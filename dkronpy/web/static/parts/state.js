@@ -123,8 +123,10 @@ const PROBLEMS = {
   unusual: { word: 'Unusual', tone: 'warn', icon: 'question' },
 };
 
+export const problemOf = (problem) => PROBLEMS[problem] ?? { word: problem, tone: 'bad', icon: 'alert' };
+
 export function ProblemState({ problem }) {
-  return html`<${Shown} ...${PROBLEMS[problem] ?? { word: problem, tone: 'bad', icon: 'alert' }} />`;
+  return html`<${Shown} ...${problemOf(problem)} />`;
 }
 
 export const TRIGGERS = {

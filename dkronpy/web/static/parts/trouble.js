@@ -6,17 +6,13 @@ import { useLoad } from '../core/load.js';
 import { href } from '../core/router.js';
 import { show } from '../core/time.js';
 import { SilenceRow, TakeOrSilence } from './silences.js';
-import { BLOCKED, ProblemState, Shown } from './state.js';
-
-/** A job's outage as the overview has it, or undefined. The overview only has the latest ones: for others, the job's last result decides. */
-function outageOf({ name, status }) {
-  const { outages = [], jobs } = overview.value ?? {};
-  const unlisted = jobs?.in_outage > outages.length && ['failed', 'partially_failed'].includes(status);
-  return outages.find(({ job }) => job === name) ?? (unlisted ? { problem: 'failed' } : undefined);
-}
+import { BLOCKED, problemOf, ProblemState, Shown } from './state.js';
 
 /** Whether a job is broken or flaps, so that somebody can take that. */
-export const isTroubled = (job) => job.flapping || outageOf(job) !== undefined;
+export const isTroubled = (job) => job.flapping || job.outage !== null;
+
+/** Failing since Sat 19 Dec, 02:30 */
+export const troubleLine = ({ problem, since }, zone) => `${problemOf(problem).word} since ${show(since, 'short', zone)}`;
 
 export function Flaps() {
   return html`<span class="pill warn" title="It fails again and again, and works in between">flaps</span>`;
@@ -30,22 +26,24 @@ export function WaitsFor({ jobs }) {
 
 /** A job's trouble with its buttons, and the silences that apply to the job now. */
 export function TroubleCard({ job }) {
-  const outage = outageOf(job);
+  const listed = overview.value?.outages.find((one) => one.job === job.name);
+  const trouble = job.outage && troubleLine(job.outage, job.timezone);
   const all = (overview.value?.silences ?? []).filter(({ active }) => active).map(({ id }) => id).join();
   const { data } = useLoad((signal) => (all ? get('silences', { job: job.name }, { signal }) : Promise.resolve([])), [job.name, all]);
-  const silences = new Map([outage?.silence, ...data ?? []].filter((one) => one?.active).map((one) => [one.id, one])); // that of the outage may name only its node
+  const silences = new Map([listed?.silence, ...data ?? []].filter((one) => one?.active).map((one) => [one.id, one])); // that of the outage may name only its node
   const rows = [
-    isTroubled(job) && html`<${Trouble} key="own" job=${job} outage=${outage} />`,
+    isTroubled(job) && html`<${Trouble} key="own" job=${job} />`,
     job.blocked_by.length > 0 && html`<li key="blocked"><${Shown} ...${BLOCKED} /><span class="what"><${WaitsFor} jobs=${job.blocked_by} /></span></li>`,
-    ...[...silences.values()].map((silence) => html`<${SilenceRow} key=${silence.id} silence=${silence} />`),
+    ...[...silences.values()].map((silence) => html`<${SilenceRow} key=${silence.id} silence=${silence} trouble=${trouble} />`),
   ].filter(Boolean);
   return rows.length > 0 && html`<section class="card flush trouble" aria-label="Trouble and silences"><ul class="list troubles">${rows}</ul></section>`;
 }
 
-function Trouble({ job, outage }) {
+function Trouble({ job }) {
+  const { outage } = job;
   return html`<li class=${job.silenced ? 'calm' : ''}>
     ${outage ? html`<${ProblemState} problem=${outage.problem} />` : html`<${Shown} word="Flaps" tone="warn" icon="overview" />`}
-    <span class="what">${outage ? html`${outage.since && `since ${show(outage.since, 'short', job.timezone)}`} ${job.flapping && html`<${Flaps} />`}` : 'works now, but fails again and again'}</span>
+    <span class="what">${outage ? html`since ${show(outage.since, 'short', job.timezone)} ${job.flapping && html`<${Flaps} />`}` : 'works now, but fails again and again'}</span>
     <span class="buttons"><${TakeOrSilence} job=${job.name} taken=${job.taken_by} silenced=${job.silenced} /></span>
   </li>`;
 }

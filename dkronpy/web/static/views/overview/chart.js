@@ -9,13 +9,13 @@ import { Card } from '../../parts/page.js';
 const LATE = '1m';
 const LATE_SECONDS = 60;
 
-export function RunsChart({ found, time }) {
-  const { buckets, total, complete } = found;
+export function RunsChart({ report, time }) {
+  const { buckets, total, complete } = report;
   const { since, until } = boundsOf(time);
   const started = buckets.late.some((value) => value !== null);
   const latest = Math.max(...buckets.late.map((value) => value ?? 0));
   return html`<${Card} title="Runs" aside="drag to choose a period">
-    <${Bars} buckets=${buckets} since=${since ?? Date.parse(found.since)} until=${until} onPeriod=${(chosen) => go([], { time: chosen })} />
+    <${Bars} buckets=${buckets} since=${since ?? Date.parse(report.since)} until=${until} onPeriod=${(chosen) => go([], { time: chosen })} />
     <div class="legend">
       ${RESULTS.map(({ name, tone, word, states }) => html`<a key=${name} href=${href(['runs'], { status: states, time })}>
         <svg viewBox="0 0 10 10" aria-hidden="true"><rect class="fill-${tone}" width="10" height="10" rx="2" /></svg>${total[name].toLocaleString('en')} ${word}</a>`)}

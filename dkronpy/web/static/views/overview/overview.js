@@ -4,16 +4,19 @@ import { may } from '../../core/access.js';
 import { get } from '../../core/api.js';
 import { connection, overview, useEvents } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
-import { boundsOf, limitsOf, period } from '../../core/period.js';
+import { boundsOf, limitsOf, period, PERIODS, setPeriod } from '../../core/period.js';
+import { href } from '../../core/router.js';
 import { lazy } from '../../parts/lazy.js';
-import { Failure, Heading } from '../../parts/page.js';
+import { Card, Failure, Heading } from '../../parts/page.js';
 import { Pause } from '../../parts/pause.js';
 import { PeriodFilter } from '../../parts/period.js';
+import { SilenceList } from '../../parts/silences.js';
+import { Broken, shownOf } from './broken.js';
 import { RunsChart } from './chart.js';
+import { Counts } from './counts.js';
 import { Health } from './health.js';
 import { Running, Upcoming } from './now.js';
-import { Tiles } from './tiles.js';
-import { Broken, Recovered, Silences, Unsettled } from './troubles.js';
+import { Recovered, Unsettled } from './recovered.js';
 
 const FirstJob = lazy(() => import('../start/first-job.js'), 'FirstJob');
 const NORMAL = '24h';
@@ -23,38 +26,58 @@ const SHARED = 5100; // ms after which the server no longer gives an answer from
 export function Overview() {
   const state = overview.value;
   const time = period() || NORMAL;
-  const { data, error, reload } = useLoad((signal) => (state ? get('period', limitsOf(time), { signal }) : Promise.resolve(null)), [time, state === null]); // first the verdict
-  const found = state && data && (boundsOf(time).until ? data : { ...data, broken_count: state.jobs.in_outage }); // the state is newer
-  const soon = useThrottled(reload, EVERY);
-  useEvents([], [], (name) => name === 'overview' && soon());
-  useEffect(() => {
-    const timer = setTimeout(reload, SHARED);
-    return () => clearTimeout(timer);
-  }, [state, time]);
+  const { data: report, error } = useReport(state, time);
   const lost = connection.value === 'lost';
   if (state?.jobs.total === 0) {
     return html`<${Heading} title="Overview" /><div class="stack"><${Health} state=${state} /><${Silences} silences=${state.silences} /><${FirstJob} /></div>`;
   }
+  const broken = state && brokenOf(state, report, error);
+  const inRows = new Set(shownOf(broken ?? []).map(({ silence }) => silence?.taken && silence.id));
   return html`
-    <${Heading} title="Overview">
+    <${Heading} title="Overview" aside=${html`<${Counts} state=${state} report=${report} time=${time} />`}>
+      <${PeriodButton} name="weekend" />
       <${PeriodFilter} normal="Last 24 hours" />
       ${state && may('admin') && !state.pause.paused && html`<${Pause} />`}
     <//>
-    ${error && !lost && html`<${Failure} error=${error} />`}
     ${state && html`<div class="stack">
       <${Health} state=${state} />
-      ${found && html`
-        <${Tiles} state=${state} found=${found} time=${time} />
-        <div class="overview-lists">
-          <div class="stack">
-            <${Broken} found=${found} state=${state} />
-            <${Silences} silences=${state.silences} />
-            <${Unsettled} found=${found} runs=${state.runs} />
-            <${Recovered} found=${found} />
-          </div>
-          ${!lost && html`<${Running} state=${state} />`}
-        </div>
-        <${RunsChart} found=${found} time=${time} />`}
-      ${!lost && (found || error) && html`<${Upcoming} state=${state} />`}
+      ${error && !lost && html`<${Failure} error=${error} />`}
+      <${Broken} broken=${broken} count=${report && boundsOf(time).until ? report.broken_count : state.jobs.in_outage} state=${state} />
+      ${report && html`<${Unsettled} report=${report} runs=${state.runs} /><${Recovered} report=${report} />`}
+      ${broken && html`
+        <${Silences} silences=${state.silences.filter(({ id }) => !inRows.has(id))} />
+        ${!lost && html`<div class="halves"><${Running} state=${state} /><${Upcoming} state=${state} /></div>`}`}
+      ${report && html`<${RunsChart} report=${report} time=${time} />`}
     </div>`}`;
+}
+
+/** What happened in the period. It is asked for once the state is shown, and follows its changes. */
+function useReport(state, time) {
+  const silences = state?.silences.map(({ id }) => id).join(); // these change the rows at once
+  const loading = useLoad((signal) => (state ? get('period', limitsOf(time), { signal }) : Promise.resolve(null)), [time, silences]);
+  const soon = useThrottled(loading.reload, EVERY);
+  useEvents([], [], (name) => name === 'overview' && soon());
+  useEffect(() => {
+    const timer = setTimeout(loading.reload, SHARED);
+    return () => clearTimeout(timer);
+  }, [state, time]);
+  return loading;
+}
+
+/** The worst broken jobs; null until they are known. The state is newer than the report, and is there without the history, too. */
+function brokenOf({ outages }, report, error) {
+  if (!report) return error && outages;
+  return report.broken.map((one) => ({ ...one, ...outages.find(({ job, since }) => job === one.job && since === one.since) }));
+}
+
+function PeriodButton({ name }) {
+  const chosen = period() === name;
+  return html`<button type="button" class="button" aria-pressed=${chosen} onClick=${() => setPeriod(chosen ? '' : name)}>${PERIODS[name]}</button>`;
+}
+
+/** What people don't hear of now. */
+function Silences({ silences }) {
+  const active = silences.filter((silence) => silence.active);
+  if (!active.length) return null;
+  return html`<${Card} title="Taken and silenced" flush aside=${html`<a href=${href(['notifications'])}>all silences</a>`}><${SilenceList} silences=${active} /><//>`;
 }
