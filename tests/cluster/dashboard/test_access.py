@@ -197,7 +197,7 @@ def test_only_those_who_may_run_a_job_take_its_failure(guarded: Guarded) -> None
     guarded.sign_in(guarded.token("ann", "viewer", "on-call"), "/")
     browser.shows("Failing billing", "Failing backup")
     browser.click('[aria-label="Take billing"]')
-    browser.find(".silence button", "Give back")
+    browser.find(".calm button", "Give back")
     assert not {"Take", "Silence"} & {*browser.find(".troubles li", "backup").text.split()}
 
     guarded.sign_in(guarded.token("vera", "viewer"), "/")

@@ -22,7 +22,10 @@ COUNT_CLICKS = "window.clicks = 0; addEventListener('mousedown', () => clicks++,
 
 @pytest.fixture
 def on_call(dashboard: Dashboard) -> Generator[Dashboard]:
-    """Its silences and channels, and the jobs named `call-…`, are deleted in the end."""
+    """Its silences and channels, and the jobs named `call-…`, are deleted in the end. The user is ann."""
+    dashboard.open("/")
+    dashboard.browser.script("localStorage.setItem('dkronpy.name', 'ann')")
+    dashboard.browser.open("about:blank")
     yield dashboard
     dashboard.browser.open("about:blank")
     server = dashboard.server
@@ -116,11 +119,10 @@ def test_take_and_silence_a_failure_wherever_it_is_shown(on_call: Dashboard) -> 
     execution = end(on_call, "call-pay", 3)
     on_call.open("/")
     browser.click('[aria-label="Take call-pay"]')
-    browser.find(".calm", "Taken by")
-    browser.find(".silence", "or recovery")
+    browser.find(".calm", "Taken by ann, until")
     assert [one["taken"] for one in silences(on_call)] == [True]
     check_looks(browser)
-    browser.click(".silence button", "Give back")
+    browser.click(".calm button", "Give back")
     browser.click('[aria-label="Silence call-pay"]')
     browser.click("dialog .mode", "Other")
     browser.fill("#silence-for", "soon")

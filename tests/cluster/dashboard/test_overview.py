@@ -49,7 +49,7 @@ def test_a_job_that_works_again_leaves_the_broken_ones(dashboard: Dashboard, ser
     browser, (agent, page) = dashboard.browser, server
     ran(agent, "import", "echo starting; echo 'ERROR: no prices'; exit 3")
     browser.open(f"{page}/")
-    browser.shows("1 job needs attention", "1 still broken", "Failing import ERROR: no prices")
+    browser.shows("1 job needs attention", "Failing import ERROR: no prices")
     assert browser.violations() == []
     agent.change("import", executor_config={"shell": "true", "command": "true"})
     browser.click(".troubles button", "Run again")
@@ -86,7 +86,7 @@ def test_a_job_without_a_node_is_broken_also_after_a_restart(dashboard: Dashboar
     browser.shows("2 jobs need attention", "Didn’t run skipped no live node has the job’s tags", "Didn’t run waiting")
 
 
-def test_tiles_agree_with_their_lists(dashboard: Dashboard, server: Server) -> None:
+def test_counts_agree_with_their_lists(dashboard: Dashboard, server: Server) -> None:
     browser, (agent, page) = dashboard.browser, server
     for name, command in {"good": "true", "also-good": "true", "bad": "exit 1", "mixed": "exit 1"}.items():
         ran(agent, name, command)
@@ -96,15 +96,16 @@ def test_tiles_agree_with_their_lists(dashboard: Dashboard, server: Server) -> N
     agent.run("long")
     agent.job("nowhere", "true", schedule="@manually", tags={"gpu": "yes"})
     agent.run("nowhere")
-    expected = {"still broken": 2, "failed": 2, "missed": 0, "succeeded": 3, "in progress": 1, "jobs": 6}
-    tiles = "[...document.querySelectorAll('a.tile')].map((one) => [...one.innerText.split('\\n'), one.hash])"
+    expected = {"failed": 2, "missed": 0, "succeeded": 3, "in progress": 1, "jobs": 6, "jobs need attention": 2}
+    links = "[...document.querySelectorAll('.counts a, .broken .aside a')]"
+    counts = f"{links}.map((one) => [...one.innerText.split(/ (.*)/, 2), one.hash])"
 
     def shown() -> dict[str, int]:
-        return {label: int(figure) for figure, label, _ in browser.script(f"return {tiles}")}
+        return {label: int(figure) for figure, label, _ in browser.script(f"return {counts}")}
 
     browser.open(f"{page}/")
-    until(lambda: shown() == expected, 60, "the tiles show all runs")
-    for figure, label, address in browser.script(f"return {tiles}"):
+    until(lambda: shown() == expected, 60, "the line counts all runs")
+    for figure, label, address in browser.script(f"return {counts}"):
         browser.open(f"{page}{address.removeprefix('#')}")
         rows = "document.querySelectorAll('#main tbody tr').length"
         until(lambda: browser.script(f"return {rows}") == int(figure), 30, f"{label}: {address} lists {figure}")  # noqa: B023
@@ -160,7 +161,7 @@ def test_fires_are_not_counted_down_while_scheduling_is_paused(dashboard: Dashbo
     browser.shows("Next fires", "hourly in ")
     browser.click("button", "Pause scheduling")
     browser.click("dialog button", "Pause")
-    browser.shows("Scheduling is paused: nothing fires until you resume it.", "Scheduling paused")
+    browser.shows("Scheduling is paused: nothing fires until you resume it.", "Scheduling has been paused")
     assert "hourly in " not in browser.text()
     browser.click("button", "Resume")
     browser.shows("hourly in ")
@@ -170,15 +171,11 @@ def test_nothing_is_called_well_while_the_server_is_down(dashboard: Dashboard, s
     browser, (agent, page) = dashboard.browser, server
     ran(agent, "good", "true")
     browser.open(f"{page}/")
-    browser.shows("Healthy", "up to date")
+    browser.shows("Healthy", "1 succeeded")
     agent.kill()
     browser.shows("Can’t reach this server.", "Status unknown", "No job was broken.")
     text = browser.text()
-    assert not [
-        claim
-        for claim in ("Healthy", "up to date", "embedded, ok", "Nothing is running", "in progress")
-        if claim in text
-    ]
+    assert not [claim for claim in ("Healthy", "Nothing is running", "in progress") if claim in text]
     for view in ("/jobs", "/runs", "/jobs/good", "/nodes"):
         browser.script(f"location.hash = '#{view}'")
         browser.shows("This server can’t be reached.")
@@ -195,7 +192,7 @@ def test_the_first_job_with_a_button_or_with_curl(dashboard: Dashboard, server: 
     command = browser.text_of("pre").replace("\\\n", " ")
     subprocess.run(shlex.split(command), check=True, capture_output=True)
     assert agent.get("/v1/jobs/hello")["schedule"] == "@every 1m"
-    browser.shows("1 jobs", "Next fires")
+    browser.shows("1 job", "Next fires")
     agent.call("DELETE", "/v1/jobs/hello")
     browser.click("button", "Create your first job")
     browser.until("location.hash === '#/jobs/hello'")

@@ -1,5 +1,6 @@
 """The dashboard with ten thousand jobs and a steady stream of runs: what its views show, the size of the first load,
-and the memory of a page that is left open for 20 updates, or for 3,000 (about ten minutes) with --full.
+and the memory of a page that is left open for 20 updates, or for 3,000 (about ten minutes) with --full. The overview
+gets those of five minutes, or of an hour.
 
 `bench/dashboard_bench.py` measures how quick the views are.
 """
@@ -21,6 +22,7 @@ EXECUTIONS = 20_000
 RATE = 50
 """Runs per second."""
 UPDATES = 3000 if FULL else 20
+SECONDS_OPEN = 3600 if FULL else 300
 WEIGHT = 200_000
 """Bytes of the first load, compressed."""
 NEWEST = "document.querySelector('.table .name').innerText"
@@ -29,6 +31,18 @@ const later = setTimeout;
 window.timers = [];
 window.setTimeout = (action, delay) => (delay >= 1000 ? -timers.push(action) : later(action, delay));
 """
+PASS_SECONDS = """
+const [seconds, done] = arguments;
+(async () => {
+  const [{ overview }, { now }] = await Promise.all([import('./core/live.js'), import('./core/time.js')]);
+  for (let second = 0; second < seconds; second++) {
+    overview.value = structuredClone(overview.value);
+    now.value += 1;
+    await new Promise((wake) => setTimeout(wake));
+  }
+})().then(done);
+"""
+"""Draws the overview as often as the server's events do in so many seconds."""
 SLOW_RESPONSES = """
 const quick = fetch;
 window.fetch = (...request) => new Promise((wake) => setTimeout(wake, 500)).then(() => quick(...request));
@@ -112,4 +126,22 @@ def test_a_page_that_is_left_open_needs_no_more_memory(large: str, browser: Brow
     record_property("heap and nodes", [(before, nodes_before), (after, nodes_after)])
     assert after - before < 1_000_000, f"{before:,} bytes became {after:,}"
     assert nodes_after - nodes_before < 3000, f"{nodes_before:,} nodes became {nodes_after:,}"
+    assert browser.complaints() == []
+
+
+@pytest.mark.timeout(600)
+def test_an_overview_that_is_left_open_needs_no_more_memory(
+    large: str, browser: Browser, record_property: Record
+) -> None:
+    browser.open("about:blank")
+    browser.open(f"{large}/ui/#/")
+    browser.shows("Running now", "Next fires", "succeeded")
+    browser.driver.execute_async_script(PASS_SECONDS, 100)  # the browser compiles the code that it runs often
+    before, nodes_before = memory_at_rest(browser)
+    for _ in range(SECONDS_OPEN // 100):
+        browser.driver.execute_async_script(PASS_SECONDS, 100)
+    after, nodes_after = memory_at_rest(browser)
+    record_property("heap and nodes", [(before, nodes_before), (after, nodes_after)])
+    assert after - before < 1_000_000, f"{before:,} bytes became {after:,}"
+    assert nodes_after - nodes_before < 1000, f"{nodes_before:,} nodes became {nodes_after:,}"
     assert browser.complaints() == []

@@ -34,11 +34,14 @@ function scopeOf({ jobs, nodes, channels }) {
   ].filter(Boolean).join(' ');
 }
 
-/** Who has made a silence or has a failure, and their note. */
-const byWhom = ({ created_by: author, handed_over_by: passed, reason }) => [author && `by ${author}${passed ? `, from ${passed}` : ''}`, reason].filter(Boolean).join(': ');
+/** Who has made a silence or has a failure, and their note. `end` stands between them. */
+function byWhom({ created_by: author, handed_over_by: passed, reason }, end = '') {
+  const facts = [author && `by ${author}`, passed && `from ${passed}`, end].filter(Boolean).join(', ');
+  return [facts, reason].filter(Boolean).join(': ');
+}
 
-/** Taken by bob, from ann: the disk is ordered */
-export const whoHas = (silence) => `${kindOf(silence)} ${byWhom(silence)}`;
+/** Taken by bob, from ann, until 15:30: the disk is ordered */
+export const whoHas = (silence) => `${kindOf(silence)} ${byWhom(silence, silence.active_until && `until ${at(silence.active_until)}`)}`;
 
 /** Marks a row that is silenced, or says who has taken it. With the `silence` itself, it also says why. */
 export function Silenced({ silence, takenBy }) {

@@ -30,7 +30,7 @@ export function Broken({ broken, count, state }) {
   const shown = shownOf(broken ?? []);
   const asText = () => openDialog(TextDialog, { title: 'What is open', text: summary(broken, count) });
   const aside = html`<a href=${ALL_BROKEN}>${counted(count, 'job needs attention', 'jobs need attention')}</a>
-    ${broken && html`<button type="button" class="link" onClick=${asText}>Send this list…</button>`}`;
+    ${broken && html`<button type="button" class="link" onClick=${asText}>Copy this list…</button>`}`;
   return html`<${Card} title="Still broken" flush className="broken" aside=${aside}><ul class="list troubles">
     ${!broken && html`<li class="muted">loading…</li>`}
     ${shown.map((one) => html`<${Row} key=${one.job} one=${one} runs=${state.runs} />`)}
@@ -52,10 +52,10 @@ function Row({ one, runs }) {
       ${one.urgent && html` <span class="pill ${silence ? '' : 'bad'}">urgent</span>`}
       ${one.blocks > 0 && html` <span class="pill">blocks ${counted(one.blocks, 'job', 'jobs')}</span>`}
       ${why && html`<span class="cause why">${why}</span>`}
-      <${About} one=${one} />
-      ${silence && html`<${Silenced} silence=${silence} />`}
     </span>
-    <span class="since" title=${fullTime(one.since, job)}>since ${when(one.since, job)}${one.count > 1 && html`<br />${counted(one.count, 'run', 'runs')}`}</span>
+    <${About} one=${one} />
+    ${silence && html`<${Silenced} silence=${silence} />`}
+    <span class="since" title=${fullTime(one.since, job)}>since ${when(one.since, job)}${one.count > 1 && html`, <span class="nowrap">${counted(one.count, 'run', 'runs')}</span>`}</span>
     <span class="buttons">
       ${allowed && html`<${FailureButtons} job=${job} silence=${silence} trouble=${describe(one)} />`}
       <${Again} one=${one} runs=${runs} allowed=${allowed} />

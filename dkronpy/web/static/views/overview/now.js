@@ -38,7 +38,7 @@ export function Upcoming({ state: { upcoming, complete, pause } }) {
       <${FireMarks} fires=${coming} />
       <ol class="upcoming">
         ${coming.slice(0, SHOWN).map(({ job, time }) => html`<li key=${job}>
-          <a href=${href(['jobs', job])}>${job}</a> <span class="muted">${relative(time)}</span></li>`)}
+          <a href=${href(['jobs', job])}>${job}</a> <span class="muted nowrap">${relative(time)}</span></li>`)}
       </ol>`}
   <//>`;
 }

@@ -46,7 +46,7 @@ export function Overview() {
       ${report && html`<${Unsettled} report=${report} runs=${state.runs} /><${Recovered} report=${report} />`}
       ${broken && html`
         <${Silences} silences=${state.silences.filter(({ id }) => !inRows.has(id))} />
-        ${!lost && html`<div class="halves"><${Running} state=${state} /><${Upcoming} state=${state} /></div>`}`}
+        ${!lost && html`<div class="halves even"><${Running} state=${state} /><${Upcoming} state=${state} /></div>`}`}
       ${report && html`<${RunsChart} report=${report} time=${time} />`}
     </div>`}`;
 }
