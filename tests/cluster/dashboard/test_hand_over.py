@@ -13,7 +13,8 @@ pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.j
 
 WEEKEND = """
 const [now, done] = arguments;
-import('./core/period.js').then(({ boundsOf }) => done(Object.values(boundsOf('weekend', Date.parse(now)))));
+import(new URL('core/period.js', document.querySelector('script[type=module]').src))
+  .then(({ boundsOf }) => done(Object.values(boundsOf('weekend', Date.parse(now)))));
 """
 AT_THE_WEEKEND = "Date.prototype.getDay = () => 6"
 """Makes today a Saturday for the page."""

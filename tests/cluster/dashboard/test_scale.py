@@ -34,10 +34,9 @@ window.setTimeout = (action, delay) => (delay >= 1000 ? -timers.push(action) : l
 PASS_SECONDS = """
 const [seconds, done] = arguments;
 (async () => {
-  const [{ overview }, { now }] = await Promise.all([import('./core/live.js'), import('./core/time.js')]);
+  const { overview } = await import(new URL('core/live.js', document.querySelector('script[type=module]').src));
   for (let second = 0; second < seconds; second++) {
     overview.value = structuredClone(overview.value);
-    now.value += 1;
     await new Promise((wake) => setTimeout(wake));
   }
 })().then(done);

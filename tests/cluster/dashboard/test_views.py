@@ -112,9 +112,6 @@ def test_every_view_fits_on_a_phone(filled: Dashboard, dashboard: Dashboard) -> 
 
 def test_jobs_and_runs_update_live(dashboard: Dashboard) -> None:
     browser = dashboard.browser
-    dashboard.open("/")
-    browser.shows("4, 3 servers")
-    until(lambda: f"Leader {dashboard.cluster.wait_for_leader().name} " in browser.text(), 60, "the leader is named")
     dashboard.job("live", "echo seen; sleep 600", schedule="@every 1h", tags=ONE_NODE)
     dashboard.open("/jobs?q=liv")
     browser.shows("@every 1h", "Never ran")

@@ -34,11 +34,12 @@ export function Overview() {
   const broken = state && brokenOf(state, report, error);
   const inRows = new Set(shownOf(broken ?? []).map(({ silence }) => silence?.taken && silence.id));
   return html`
-    <${Heading} title="Overview" aside=${html`<${Counts} state=${state} report=${report} time=${time} />`}>
+    <${Heading} title="Overview">
       <${PeriodButton} name="weekend" />
       <${PeriodFilter} normal="Last 24 hours" />
       ${state && may('admin') && !state.pause.paused && html`<${Pause} />`}
     <//>
+    <${Counts} state=${state} report=${report} time=${time} />
     ${state && html`<div class="stack">
       <${Health} state=${state} />
       ${error && !lost && html`<${Failure} error=${error} />`}
