@@ -50,12 +50,13 @@ def job_fields(job: Job, now: datetime, silences: Sequence[Silence] = ()) -> lis
         return f"{show_time(text)} ({show_relative(text, now)})" if text else ""
 
     state, check = job_state(job), job.get("check", "")
-    removed = job.get("removed_from")
+    removed, outage = job.get("removed_from"), job.get("outage")
     missed = f", {job['missed_count']} missed" if job.get("missed_count") else ""
     return [
         Field("Name", job["name"]),
         Field("Display name", job["displayname"]),
         Field("State", state, state_style(state)),
+        Field("Broken", f"{outage['problem']}, since {both(outage['since'])}" if outage else "", "red"),
         Field("Flaps", "yes: it keeps failing and working again" if job.get("flapping") else "", "yellow"),
         Field("Waits for", f"{', '.join(broken)} to work again" if (broken := job.get("blocked_by")) else "", "red"),
         *_silenced(job, silences, now),

@@ -85,6 +85,7 @@ OTHER_VALUES = {
     "silenced": True,
     "taken_by": "ann",
     "blocked_by": ["dump"],
+    "outage": {"problem": "late", "since": TIME},
     "running": 1,
     "waiting": 1,
     "usual_seconds": 7.0,

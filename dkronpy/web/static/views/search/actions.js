@@ -13,8 +13,8 @@ import { PauseDialog } from '../../parts/pause.js';
 import { runJob, startsHere } from '../../parts/run-job.js';
 import { askToSave } from '../../parts/saved-views.js';
 import { openDialog } from '../../parts/search.js';
+import { take } from '../../parts/hand-over.js';
 import { askToSilence } from '../../parts/silence-dialog.js';
-import { take } from '../../parts/silences.js';
 import { isTroubled } from '../../parts/trouble.js';
 import { viewOf } from '../index.js';
 
