@@ -136,7 +136,7 @@ def test_a_drain_says_what_it_stops(dashboard: Dashboard) -> None:
     browser.click("a.opens", name)
     browser.click("button", "Drain")
     browser.find("dialog", "will have no node")
-    assert "waits 2 h" in browser.find("dialog tr", "only-there").text
+    assert browser.find("dialog tr", "only-there").text.endswith("2 h")
     assert browser.violations() == []
     try:
         Pointer(browser, "dialog button", "Drain anyway").click(1, 2)

@@ -58,7 +58,8 @@ export function Dialog({ title, onClose, children }) {
     dialog.showModal();
     return () => dialog.close(); // restores the focus
   }, []);
-  return html`<dialog ref=${element} aria-label=${title} onClose=${onClose}
+  const closed = (event) => event.target.isConnected && onClose(); // once it is removed, `onClose` would act on the next view
+  return html`<dialog ref=${element} aria-label=${title} onClose=${closed}
       onClick=${(event) => event.target === element.current && onClose()}>
     <div class="stack"><h2>${title}</h2>${children}</div>
   </dialog>`;

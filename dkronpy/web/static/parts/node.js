@@ -10,9 +10,9 @@ export function NodeState({ node }) {
 }
 
 /** Tags that every node has, which are hidden. */
-const DULL = new Set(['node', 'rpc_addr', 'port', 'dkron_rpc_addr', 'http_addr', 'http_scheme', 'version', 'dkron_version', 'dkron_server', 'server', 'role']);
+const DULL = new Set(['node', 'rpc_addr', 'port', 'dkron_rpc_addr', 'http_addr', 'http_scheme', 'version', 'dkron_version', 'dkron_server', 'dkron_executors', 'server', 'role']);
 
 export function Tags({ tags, all = false }) {
   const shown = Object.entries(tags ?? {}).filter(([key, value]) => all || !DULL.has(key) || (key === 'role' && value !== 'dkron'));
-  return html`<span class="row">${shown.map(([key, value]) => html`<span key=${key} class="pill">${key}=${value}</span>`)}</span>`;
+  return html`<span class="row node-tags">${shown.map(([key, value]) => html`<span key=${key} class="pill">${key}=${value}</span>`)}</span>`;
 }

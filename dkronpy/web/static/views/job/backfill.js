@@ -1,6 +1,6 @@
 // The backfill dialog. It previews the fires before it runs them.
 import { html, useState } from '../../lib.js';
-import { ask, jobPath, post } from '../../core/api.js';
+import { jobPath, post, postOnce } from '../../core/api.js';
 import { show } from '../../core/time.js';
 import { attempt, Dialog } from '../../parts/dialog.js';
 
@@ -23,7 +23,7 @@ export function BackfillDialog({ job, onClose }) {
     event.preventDefault();
     const path = jobPath(job.name, 'backfill');
     if (!choice) return setChoice(await attempt(() => post(path, body(true))));
-    if (await attempt(() => ask('POST', path, { body: body(false) }), `${choice.fires.length} fires of ${job.name} will run.`)) onClose();
+    if (await attempt(() => postOnce(path, body(false)), `${choice.fires.length} fires of ${job.name} will run.`)) onClose();
     return undefined;
   };
   return html`<${Dialog} title="Backfill" onClose=${onClose}>

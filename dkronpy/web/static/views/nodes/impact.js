@@ -27,7 +27,7 @@ export function DrainDialog({ name, onDone, onClose }) {
     ${error && html`<${Failure} error=${error} />`}
     <div class="stack" role="status">
       ${!impact && !error && html`<p class="muted">Looking for jobs that need it…</p>`}
-      ${impact && !stopped && html`<p>Every job that runs there has another node.</p>`}
+      ${impact && !stopped && html`<p>No job loses its last node.</p>`}
       ${stopped && html`<p class="tone-warn"><strong>${jobs(impact.no_node_total)} will have no node.</strong></p>`}
     </div>
     ${stopped && html`<${Impacted} listed=${impact.no_node} total=${impact.no_node_total} label="Jobs without a node" waiting />`}
@@ -51,15 +51,16 @@ export function Stranded({ node }) {
   <//>`;
 }
 
-/** With `waiting`, the table says what becomes of each job's runs. */
+/** With `waiting`, it says what becomes of each job's runs. */
 function Impacted({ listed, total, label, waiting = false }) {
-  return html`<div class="impacted" role="group" aria-label=${label} tabindex="0">
+  return html`${waiting && html`<p class="muted">Their runs wait for the node as long as shown. Then they are missed.</p>`}
+  <div class="impacted" role="group" aria-label=${label} tabindex="0">
     <table class="table">
-      <thead><tr><th scope="col">Job</th><th scope="col">Next due</th>${waiting && html`<th scope="col">Its run</th>`}</tr></thead>
+      <thead><tr><th scope="col">Job</th><th scope="col">Next due</th>${waiting && html`<th scope="col">Waits</th>`}</tr></thead>
       <tbody>${listed.map(({ name, next, wait }) => html`<tr key=${name}>
         <td><a href=${href(['jobs', name])}>${name}</a></td>
         <td>${next ? html`<time datetime=${next} title=${show(next)}>${relative(next)}</time>` : html`<span class="muted">not scheduled</span>`}</td>
-        ${waiting && html`<td class="muted">${wait ? `waits ${span(wait * 1000)}, then is missed` : 'is missed'}</td>`}
+        ${waiting && html`<td>${wait ? span(wait * 1000) : 'no'}</td>`}
       </tr>`)}</tbody>
     </table>
     ${total > listed.length && html`<p class="muted small">And ${(total - listed.length).toLocaleString('en')} more.</p>`}
