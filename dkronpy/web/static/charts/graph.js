@@ -1,5 +1,5 @@
 // Draws the graph of jobs and their parents from left to right.
-import { html } from '../lib.js';
+import { html, useLayoutEffect, useRef } from '../lib.js';
 import { href } from '../core/router.js';
 
 const [WIDTH, HEIGHT, GAP_X, GAP_Y] = [208, 48, 48, 12];
@@ -16,7 +16,12 @@ export function Graph({ jobs, current }) {
     return { x: column * (WIDTH + GAP_X), y: row * (HEIGHT + GAP_Y) };
   };
   const [width, height] = [columns * (WIDTH + GAP_X) - GAP_X, rows * (HEIGHT + GAP_Y) - GAP_Y];
-  return html`<div class="scroll"><svg class="graph" width=${width + 4} height=${height + 4} viewBox="-2 -2 ${width + 4} ${height + 4}" role="group" aria-label="What runs after what">
+  const frame = useRef(null);
+  useLayoutEffect(() => {
+    const { x, y } = at(current); // a large graph begins at this job
+    frame.current.scrollTo(x + (WIDTH - frame.current.clientWidth) / 2, y + (HEIGHT - frame.current.clientHeight) / 2);
+  }, [current]);
+  return html`<div class="scroll graph-frame" ref=${frame}><svg class="graph" width=${width + 4} height=${height + 4} viewBox="-2 -2 ${width + 4} ${height + 4}" role="group" aria-label="What runs after what">
     ${jobs.flatMap((job) => job.parents.filter((parent) => places.has(parent.job)).map((parent) => html`<${Edge} key="${parent.job} ${job.name}" from=${at(parent.job)} to=${at(job.name)} on=${parent.on} />`))}
     ${jobs.map((job) => html`<${Box} key=${job.name} job=${job} place=${at(job.name)} current=${job.name === current} />`)}
   </svg></div>`;
