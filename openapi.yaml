@@ -3709,6 +3709,96 @@ paths:
         "413": {$ref: "#/components/responses/TooLarge"}
         "421": {$ref: "#/components/responses/Misdirected"}
 
+  /v1/timeline:
+    get:
+      tags: [schedules]
+      operationId: timeline
+      x-needs: view
+      summary: Past runs and fires to come as bars, in rows by job, node or concurrency group.
+      description: >-
+        Disabled jobs, shadows and jobs that run after others have no fires to come, and excluded fires are left out.
+        Nodes are expected to stay as they are now. An answer covers up to 50,000 executions, of which 10,000 in one row.
+      parameters:
+        - {name: by, in: query, schema: {type: string, enum: [job, node, group], default: job}}
+        - $ref: "#/components/parameters/TimelineFrom"
+        - $ref: "#/components/parameters/TimelineTo"
+        - $ref: "#/components/parameters/TimelineCells"
+        - $ref: "#/components/parameters/search"
+        - $ref: "#/components/parameters/TimelineJob"
+        - $ref: "#/components/parameters/TimelineNode"
+        - $ref: "#/components/parameters/group"
+        - {name: offset, in: query, description: How many rows to skip., schema: {type: integer, minimum: 0, maximum: 9007199254740992, default: 0}}
+        - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 100, default: 50}}
+      responses:
+        "200":
+          description: The rows.
+          content: {application/json: {schema: {$ref: "#/components/schemas/TimelinePage"}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+
+  /v1/timeline/overlaps:
+    get:
+      tags: [schedules]
+      operationId: comingOverlaps
+      x-needs: view
+      summary: Where jobs will overlap if they take their usual time.
+      description: The filters select jobs of which one must take part. Only jobs that the caller may see are considered.
+      parameters:
+        - $ref: "#/components/parameters/TimelineFrom"
+        - $ref: "#/components/parameters/TimelineTo"
+        - $ref: "#/components/parameters/search"
+        - $ref: "#/components/parameters/TimelineJob"
+        - $ref: "#/components/parameters/TimelineNode"
+        - $ref: "#/components/parameters/group"
+      responses:
+        "200":
+          description: The overlaps.
+          content: {application/json: {schema: {$ref: "#/components/schemas/ComingOverlaps"}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+
+  /v1/timeline/preview:
+    post:
+      tags: [schedules]
+      operationId: previewTimeline
+      x-needs: view
+      summary: Rewrite a job's schedule so that a fire moves, and show its fires and overlaps then. Writes nothing.
+      parameters:
+        - $ref: "#/components/parameters/TimelineFrom"
+        - $ref: "#/components/parameters/TimelineTo"
+        - $ref: "#/components/parameters/TimelineCells"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              description: Either `fire` and `to`, or `schedule`.
+              required: [job]
+              additionalProperties: false
+              properties:
+                job: {type: string}
+                fire: {type: string, format: date-time, nullable: true, description: One of the job's fires.}
+                to: {type: string, format: date-time, nullable: true, description: Its new time. The other fires of its schedule move as far.}
+                schedule: {type: string, nullable: true, description: Replaces the job's `schedule`.}
+      responses:
+        "200":
+          description: The job with the new schedule.
+          content: {application/json: {schema: {$ref: "#/components/schemas/TimelinePreview"}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+
   /v1/whatif:
     post:
       tags: [jobs]
@@ -3802,6 +3892,15 @@ components:
     waiting: {name: waiting, in: query, description: "Jobs with a run that waits for its turn or for a node, or all others.", schema: {$ref: "#/components/schemas/Switch"}}
     owner: {name: owner, in: query, schema: {type: string}}
     group: {name: group, in: query, description: A concurrency group of the job., schema: {type: string}}
+    TimelineFrom: {name: from, in: query, description: "Default: six hours ago.", schema: {type: string, format: date-time}}
+    TimelineTo: {name: to, in: query, description: "From a minute to 32 days after `from`. Default: one day.", schema: {type: string, format: date-time}}
+    TimelineCells:
+      name: cells
+      in: query
+      description: Into how many cells the period is divided. Short bars merge unless a whole cell lies between their starts.
+      schema: {type: integer, minimum: 10, maximum: 1000, default: 500}
+    TimelineJob: {name: job, in: query, description: Only these jobs., schema: {type: array, items: {type: string}}}
+    TimelineNode: {name: node, in: query, description: "Only this node, or the jobs that may run on it.", schema: {type: string}}
     calendar: {name: calendar, in: query, description: A calendar that the job names., schema: {type: string}}
     tags:
       name: tags
@@ -5574,6 +5673,51 @@ components:
         tolerates: {type: integer, nullable: true, description: 'How many more of the `members` may fail. Null if there are none, and negative
             without a majority.'}
         recoveries: {type: integer, description: How often the cluster was recovered or restored.}
+    ComingOverlap:
+      type: object
+      description: 'Jobs that will overlap if they take their usual time: a `job` with itself, more runs than a `group` has places, or jobs
+        that are sure to share a `node` for a minute or more.'
+      required: [kind, where, places, jobs, jobs_total, times, times_total, job, concurrency, free_at]
+      properties:
+        kind:
+          type: string
+          enum: [group, job, node]
+        where:
+          type: array
+          items: {type: string}
+          description: The job, the group, or up to 20 nodes.
+        places: {type: integer}
+        jobs:
+          type: array
+          items: {type: string}
+          description: Up to 20.
+        jobs_total: {type: integer}
+        times:
+          type: array
+          items: {$ref: '#/components/schemas/TimelinePeriod'}
+          description: The first 200.
+        times_total: {type: integer}
+        job: {type: string, description: The job whose fire begins the first of these times.}
+        concurrency:
+          type: string
+          enum: [allow, forbid, queue_one, queue_newest, queue, cancel_other, replace]
+          description: What that job does if it overlaps with itself.
+        free_at: {type: string, format: date-time, description: When that fire would find a place.}
+    ComingOverlaps:
+      type: object
+      description: The overlaps in the part of a period that is still to come, but in at least seven days.
+      required: [from, to, known_until, total, on_nodes, overlaps]
+      properties:
+        from: {type: string, format: date-time}
+        to: {type: string, format: date-time}
+        known_until: {type: string, format: date-time, nullable: true, description: 'If there are too many fires: the time from which overlaps
+            may be missing.'}
+        total: {type: integer}
+        on_nodes: {type: integer, description: 'How many of these are on nodes, where no run waits or is skipped.'}
+        overlaps:
+          type: array
+          items: {$ref: '#/components/schemas/ComingOverlap'}
+          description: 'Up to 50: first those of jobs and groups, then those of nodes, each in the order of time.'
     CommandLine:
       type: object
       description: A command line of `dkron`.
@@ -7192,6 +7336,85 @@ components:
         state: {$ref: '#/components/schemas/State'}
         at: {type: string, format: date-time, nullable: true, description: 'When it started, or should have.'}
         seconds: {type: number, nullable: true, description: 'How long it ran; null if it did not run, or still does.'}
+    TimelineBar:
+      type: object
+      description: A run or fire, or several of one state that are too dense to tell apart. What has not ended lasts as long as its job
+        usually does.
+      required: [from, to, state, count, lane]
+      properties:
+        from: {type: string, format: date-time}
+        to: {type: string, format: date-time}
+        state:
+          type: string
+          enum: [queued, dispatched, running, success, failed, timed_out, killed, lost, skipped, missed, coming, possible]
+          description: '`coming`: a fire that is not due yet. `possible`: the same, but it may get another node or group. A run on several
+            nodes has the worst of their states. `missed` includes fires that were skipped for lack of a node.'
+        count: {type: integer}
+        lane: {type: integer, description: 'From 0 to 3. Bars that overlap have different lanes, as far as there are enough.'}
+        job: {type: string, description: Missing if the bar has runs of several jobs.}
+        usual_seconds: {type: number, description: How long that job usually takes. Missing if none of its runs has succeeded.}
+        id: {type: string, description: 'The execution, if the bar has only one.'}
+        reason: {type: string, description: Why that execution waits or did not run.}
+    TimelinePage:
+      type: object
+      description: Some rows of a timeline, by name.
+      required: [by, from, to, now, total, rows]
+      properties:
+        by:
+          type: string
+          enum: [group, job, node]
+        from: {type: string, format: date-time}
+        to: {type: string, format: date-time}
+        now: {type: string, format: date-time}
+        total: {type: integer, description: The number of rows on all pages.}
+        rows:
+          type: array
+          items: {$ref: '#/components/schemas/TimelineRow'}
+    TimelinePeriod:
+      type: object
+      description: The time from `from` until just before `to`.
+      required: [from, to]
+      properties:
+        from: {type: string, format: date-time}
+        to: {type: string, format: date-time}
+    TimelinePreview:
+      type: object
+      description: A job with another schedule.
+      required: [changes, description, bars, before, after]
+      properties:
+        changes: {type: object, description: 'The fields that differ, as a body for `PATCH /v1/jobs/{job}`: `schedule`, `schedules`, both
+            or none.'}
+        description: {type: string, description: 'When the job would run, in words.'}
+        bars:
+          type: array
+          items: {$ref: '#/components/schemas/TimelineBar'}
+          description: Its fires in the period.
+        before:
+          allOf:
+          - {$ref: '#/components/schemas/ComingOverlaps'}
+          description: The overlaps in which it takes part.
+        after: {$ref: '#/components/schemas/ComingOverlaps'}
+    TimelineRow:
+      type: object
+      description: A job, node or concurrency group, with the runs of the jobs that your roles show.
+      required: [name, note, usual_seconds, places, bars, overlaps, known_from, known_until]
+      properties:
+        name: {type: string}
+        note: {type: string, description: 'For a job: when it runs, in words.'}
+        usual_seconds: {type: number, nullable: true, description: 'For a job: the median duration of its last five successful runs, or
+            the longest while there are fewer.'}
+        places: {type: integer, description: How many runs at a time are no overlap.}
+        bars:
+          type: array
+          items: {$ref: '#/components/schemas/TimelineBar'}
+          description: In the order of time.
+        overlaps:
+          type: array
+          items: {$ref: '#/components/schemas/TimelinePeriod'}
+        known_from: {type: string, format: date-time, nullable: true, description: 'If there are too many runs: the time before which they
+            are missing.'}
+        known_until: {type: string, format: date-time, nullable: true, description: 'If there are too many fires: the time from which they
+            are missing.'}
     Token:
       type: object
       description: A token of the API, with the names of its roles. Only the answer that makes it has its text.

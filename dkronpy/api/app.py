@@ -62,6 +62,7 @@ from dkronpy.api.silences import SilenceRoutes
 from dkronpy.api.standby import StandbyRoutes, check_writable
 from dkronpy.api.streams import Streams
 from dkronpy.api.take_page import TakePageRoutes
+from dkronpy.api.timeline import TimelineRoutes
 from dkronpy.api.whatif import WhatIfRoutes
 from dkronpy.catalog.job_names import find_job
 from dkronpy.catalog.mirror import Mirror
@@ -120,6 +121,7 @@ def build(services: Services, job_json: JobJson) -> web.Application:
         RestoreRoutes(context),
         ApplyRoutes(context),
         WhatIfRoutes(context),
+        TimelineRoutes(context),
         HealthRoutes(context),
         ClusterRoutes(context),
         StandbyRoutes(context),

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import asyncio
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 from aiohttp import web
 from msgspec.structs import replace
@@ -17,6 +16,7 @@ from dkronpy.api.context import Context
 from dkronpy.api.definitions import MAX_BODY, MAX_ERRORS
 from dkronpy.api.job_json import unhurried
 from dkronpy.api.requests import as_object, decode, read_body
+from dkronpy.api.turns import Turns
 from dkronpy.api.whatif_shapes import BusiestShape, busiest_shape, whatif_shape
 from dkronpy.model.access import Need
 from dkronpy.model.fields import SpecError, validated
@@ -27,7 +27,7 @@ from dkronpy.model.unknown_fields import unknown_fields
 from dkronpy.model.whatif import WhatIfRequest
 from dkronpy.planning.exclusions import Exclusions
 from dkronpy.planning.whatif.absences import Absence, Fleet
-from dkronpy.planning.whatif.courses import Effect, Work
+from dkronpy.planning.whatif.courses import Effect
 from dkronpy.planning.whatif.prospect import Prospect, Scenario
 from dkronpy.schedule import ScheduleError
 from dkronpy.schedule.base import END
@@ -40,18 +40,14 @@ PATIENCE: Final = 8.0
 """For how many seconds the fires of the changed jobs are searched."""
 PATIENCE_WITH_OTHERS: Final = 2.0
 """For how many seconds those of all other jobs are, which only the busiest minutes need."""
-_TURN: Final = 0.003
-"""How many seconds to work before other tasks get a turn."""
 _TIMING: Final = frozenset({Effect.ADDED, Effect.REMOVED, Effect.MOVED})
-_Result = TypeVar("_Result")
 
 
 class WhatIfRoutes:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._services = context.services
-        self._turn = asyncio.Lock()
-        """Requests take turns, so many of them delay other tasks no more than one does."""
+        self._turns = Turns()
 
     def routes(self) -> list[web.RouteDef]:
         return [web.post("/v1/whatif", self.ask)]
@@ -64,14 +60,14 @@ class WhatIfRoutes:
         fleet = Fleet(members, self._services.mirror.drains, _absences(question, members, start, end))
         before, after = await self._scenarios(request, question)
         prospect = Prospect(before, after, fleet, start, end)
-        jobs = await self._done(prospect.jobs(_patience(request, PATIENCE)))
-        dependents = await self._done(prospect.dependents(jobs))
+        jobs = await self._turns.done(prospect.jobs(_patience(request, PATIENCE)))
+        dependents = await self._turns.done(prospect.dependents(jobs))
         busiest: BusiestShape | None = None
         if question.busiest and any(not _TIMING.isdisjoint(job.effects.counts) for job in jobs):
             counting = prospect.busiest(question.busiest, _patience(request, PATIENCE_WITH_OTHERS))
-            busiest = busiest_shape(*await self._done(counting))
+            busiest = busiest_shape(*await self._turns.done(counting))
         shaping = whatif_shape(before, after, (start, prospect.end, end), jobs, dependents, busiest)
-        return answer(request, await self._done(shaping))
+        return answer(request, await self._turns.done(shaping))
 
     async def _scenarios(self, request: web.Request, question: WhatIfRequest) -> tuple[Scenario, Scenario]:
         """Return the jobs that the caller may see and the calendars, as they are and as they would be. Raises
@@ -96,18 +92,6 @@ class WhatIfRoutes:
                 async for name, job in unhurried(jobs.items())
             }
         return before, Scenario(jobs, Exclusions({name: records[name] for name in records.keys() & calendars}))
-
-    async def _done(self, work: Work[_Result]) -> _Result:
-        """Do the work in short turns."""
-        while True:
-            async with self._turn:
-                until = time.monotonic() + _TURN
-                try:
-                    while time.monotonic() < until:
-                        next(work)
-                except StopIteration as done:
-                    return done.value
-                await asyncio.sleep(0)
 
 
 def _patience(request: web.Request, seconds: float) -> Callable[[], bool]:

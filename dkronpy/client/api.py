@@ -24,6 +24,7 @@ if TYPE_CHECKING:
         Channel,
         ClusterSettings,
         ClusterStore,
+        ComingOverlaps,
         Comparison,
         ComparisonDetails,
         ConcurrencyGroup,
@@ -57,6 +58,8 @@ if TYPE_CHECKING:
         Session,
         Silence,
         Standby,
+        TimelinePage,
+        TimelinePreview,
         Token,
         Trigger,
         Untagged,
@@ -331,6 +334,21 @@ class Client:
         """Return what a change would do to the runs of a period, and write nothing. The `question` may have `jobs`,
         `calendars`, `deleted_jobs`, `deleted_calendars`, `timezone`, `away`, `from`, `to` and `busiest`."""
         return self._ask("POST", "/v1/whatif", body=encoded(question), headers={"Content-Type": "application/json"})
+
+    def timeline(self, query: Mapping[str, str] | None = None) -> TimelinePage:
+        """Return past runs and fires to come as bars. The `query` may have `by` (job, node or group), `from`, `to`,
+        `cells`, `search`, `job`, `node`, `group`, `offset` and `limit`."""
+        return self._ask("GET", "/v1/timeline", query=query)
+
+    def coming_overlaps(self, query: Mapping[str, str] | None = None) -> ComingOverlaps:
+        """Return where jobs will overlap if they take their usual time. The `query` may have `from`, `to`, `search`,
+        `job`, `node` and `group`."""
+        return self._ask("GET", "/v1/timeline/overlaps", query=query)
+
+    def preview_timeline(self, job: str, fire: str, to: str) -> TimelinePreview:
+        """Return the job's schedule and overlaps if one of its fires moved `to` another time (both in RFC 3339), and
+        write nothing."""
+        return self._ask("POST", "/v1/timeline/preview", body={"job": job, "fire": fire, "to": to})
 
     def next_fires(self, name: str, count: int) -> list[Fire]:
         return self._ask("GET", f"{_job(name)}/next", query={"count": str(count)})["fires"]

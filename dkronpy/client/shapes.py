@@ -8,7 +8,9 @@ from typing import Any, NotRequired, TypedDict
 
 _ActKeywords = TypedDict("_ActKeywords", {"from": str})
 _BackfillKeywords = TypedDict("_BackfillKeywords", {"from": str})
+_ComingOverlapsKeywords = TypedDict("_ComingOverlapsKeywords", {"from": str})
 _SessionKeywords = TypedDict("_SessionKeywords", {"from": str})
+_TimelinePageKeywords = TypedDict("_TimelinePageKeywords", {"from": str})
 _WhatIfKeywords = TypedDict("_WhatIfKeywords", {"from": str})
 
 
@@ -196,6 +198,19 @@ class ClusterStore(TypedDict):
     """How many more of the `members` may fail. Null if there are none, and negative without a majority."""
     recoveries: int
     """How often the cluster was recovered or restored."""
+
+
+class ComingOverlaps(_ComingOverlapsKeywords):
+    """The overlaps in the part of a period that is still to come, but in at least seven days."""
+
+    to: str
+    known_until: str | None
+    """If there are too many fires: the time from which overlaps may be missing."""
+    total: int
+    on_nodes: int
+    """How many of these are on nodes, where no run waits or is skipped."""
+    overlaps: list[dict[str, Any]]
+    """Up to 50: first those of jobs and groups, then those of nodes, each in the order of time."""
 
 
 class CommandLine(TypedDict):
@@ -1062,6 +1077,32 @@ class Subject(TypedDict):
     urgent: bool
     flapping: bool
     """Whether it is about a job that fails now and then, or has stopped that."""
+
+
+class TimelinePage(_TimelinePageKeywords):
+    """Some rows of a timeline, by name."""
+
+    by: str
+    """Values: `group`, `job`, `node`."""
+    to: str
+    now: str
+    total: int
+    """The number of rows on all pages."""
+    rows: list[dict[str, Any]]
+
+
+class TimelinePreview(TypedDict):
+    """A job with another schedule."""
+
+    changes: dict[str, Any]
+    """The fields that differ, as a body for `PATCH /v1/jobs/{job}`: `schedule`, `schedules`, both or none."""
+    description: str
+    """When the job would run, in words."""
+    bars: list[dict[str, Any]]
+    """Its fires in the period."""
+    before: ComingOverlaps
+    """The overlaps in which it takes part."""
+    after: ComingOverlaps
 
 
 class Token(TypedDict):

@@ -12,18 +12,20 @@ from dkronpy.planning.fires import count_fires, next_fire
 from dkronpy.schedule import Schedule
 
 
-def bursts(job: Job, schedule: Schedule, exclusions: Exclusions, start: int, end: int) -> Iterator[tuple[int, int]]:
+def bursts(
+    job: Job, schedule: Schedule, exclusions: Exclusions, start: int, end: int, unit: int = MINUTE
+) -> Iterator[tuple[int, int]]:
     """Yield the job's fires in [start, end) as (time in ns, how many fires begin with this one).
 
-    A burst ends with its minute, or where an exclusion may begin. Excluded fires come as a burst of 0, so the work
-    between two bursts is always small."""
+    A burst ends with its minute or other `unit` (ns), or where an exclusion may begin. Excluded fires come as a burst
+    of 0, so the work between two bursts is always small."""
     fire = next_fire(job, schedule, start - 1)
     while fire is not None and fire < end:
         if (excluded := exclusions.at(job, fire)) is not None:
             yield fire, 0
             fire = next_fire(job, schedule, max(excluded.until - 1, fire))
             continue
-        stop = min(fire - fire % MINUTE + MINUTE, end)
+        stop = min(fire - fire % unit + unit, end)
         following = next_fire(job, schedule, fire)
         if following is None or following >= stop:
             yield fire, 1

@@ -42,6 +42,9 @@ VIEWS = {
     "/jobs/job-00042": (".list li", "Succeeded"),
     "/jobs/job-00042?tab=runs&pick=first": (".table .pick", "Pick"),
     "/runs?status=failed": (".table .name", "job-"),
+    "/timeline": (".tl-label", "job-00000"),
+    "/timeline?range=month&page=150": (".tl-label", "job-07450"),
+    "/timeline?by=node": (".tl-label", "node1"),
     "/nodes/node1": (".card", "100 of 10000"),
 }
 """Addresses in the dashboard, and a selector and text of what each shows with these jobs."""

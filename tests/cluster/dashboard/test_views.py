@@ -73,6 +73,8 @@ def views(dashboard: Dashboard) -> dict[str, str]:
         "/calendars": "view-calendar",
         "/calendars/view-calendar": "The coming year",
         "/calendar/view-calendar": "Public holidays",
+        "/timeline?q=view": "view-good",
+        "/timeline?by=node&range=hour": "Away…",
         "/load": "up to",
         "/secrets": "view-secret",
         "/access/roles": "Manages the cluster",

@@ -35,6 +35,7 @@ WITHOUT_ACT = {
     "previewCalendar": "changes nothing",
     "previewRecipients": "changes nothing",
     "previewSchedule": "changes nothing",
+    "previewTimeline": "changes nothing",
     "whatIf": "changes nothing",
     "refreshComparisons": "only brings forward what the leader does anyway",
     "putRecordOutput": "belongs to a run whose report is recorded",

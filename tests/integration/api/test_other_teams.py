@@ -42,6 +42,7 @@ BODIES: dict[str, Any] = {
     "/v1/apply": {"jobs": [job("a-quokka")], "dry_run": True},
     "/v1/notifications/preview": {"name": "b-new"},
     "/v1/schedule/preview": {"name": "a-quokka", "schedule": "@daily"},
+    "/v1/timeline/preview": {"job": "b-seen", "schedule": "@daily"},
     "/v1/whatif": {"deleted_jobs": ["b-seen"], "timezone": "Asia/Tokyo", "away": [{"nodes": [NODE]}]},
 }
 STREAMS = {"GET /v1/events"}

@@ -17,8 +17,9 @@ export function Ticks({ since, until, begin = '' }) {
   return html`<div class="ticks" aria-hidden="true">${shown.map(({ at, text }) => html`<span key=${at} class=${at > 1 - ROOM_ON_PHONES ? 'last' : ''} style=${{ left: `${at * 100}%` }}>${text}</span>`)}</div>`;
 }
 
-function roundTimes(since, until) {
-  const step = STEPS.find((minutes) => (until - since) / (minutes * MINUTE) <= MOST) ?? STEPS.at(-1);
+/** {time, text} of round times between two others (ms): `most` of them, or fewer. */
+export function roundTimes(since, until, most = MOST) {
+  const step = STEPS.find((minutes) => (until - since) / (minutes * MINUTE) <= most) ?? STEPS.at(-1);
   const day = new Date(since);
   const found = [];
   for (let minutes = 0; ; minutes += step) {

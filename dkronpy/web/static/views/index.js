@@ -34,12 +34,14 @@ const RunComparison = lazy(() => import('./run/compare.js'), 'RunComparison');
 const Runs = lazy(() => import('./runs.js'), 'Runs');
 const Secrets = lazy(() => import('./secrets.js'), 'Secrets');
 const Silence = lazy(() => import('./editor/silence.js'), 'SilenceEditor');
+const Timeline = lazy(() => import('./timeline/timeline.js'), 'Timeline');
 
 /** The entries of the navigation. One with `wanted` only appears if that is true of the overview, or while it is open. One that is `apart` begins a group. */
 export const VIEWS = [
   { name: 'overview', title: 'Overview', icon: 'overview' },
   { name: 'jobs', title: 'Jobs', icon: 'jobs' },
   { name: 'runs', title: 'Runs', icon: 'runs' },
+  { name: 'timeline', title: 'Timeline', icon: 'timeline' },
   { name: 'load', title: 'Upcoming load', icon: 'load' },
   { name: 'compare', title: 'Compare', icon: 'compare', wanted: (state) => state?.jobs.shadow || state?.jobs.moving },
   { name: 'notifications', title: 'Notifications', icon: 'bell', apart: true },
@@ -70,6 +72,7 @@ function found({ path, query }) {
     case 'new': return { component: Editor, props: { from: query.from }, key: `new ${query.from ?? ''}`, need: 'edit' };
     case 'edit': return { component: second ? Editor : NotFound, props: { name: second }, key, need: 'edit' };
     case 'runs': return { component: Runs, props: {}, key };
+    case 'timeline': return { component: Timeline, props: {}, key };
     case 'compare': return second ? { component: Comparison, props: { name: second }, key } : { component: Compare, props: {}, key };
     case 'notifications': return { component: Notifications, props: {}, key };
     case 'activity': return { component: Activity, props: {}, key };

@@ -21,6 +21,7 @@ export function Load() {
   const { data, error } = useLoad((signal) => get('schedule/heatmap', { minutes: 24 * HOUR }, { signal }), [turn.value]);
   const row = data && (data.tags[tag] ?? data.total);
   return html`<${Heading} title="Upcoming load">
+      <a class="button" href=${href(['timeline'])}>Timeline</a>
       ${data && html`<${Choice} name="tag" label="Jobs" choices=${[['', 'All jobs'], ...Object.keys(data.tags).sort().map((name) => [name, label(name)])]} />`}
     <//>
     <div class="stack">
@@ -90,6 +91,7 @@ function Due({ start, minutes, tag }) {
     <ul class="list">${jobs.slice(0, SHOWN).map((job) => html`<li key=${job.name}>
       <a class="what opens" href=${href(['jobs', job.name])}>${job.name}</a>
       <span class="muted small">${show(job.first, 'time')}${job.fires > 1 ? `, ${fires(job.fires)}` : ''}</span>
+      <a class="small" aria-label="Move ${job.name}" href=${href(['timeline'], { job: job.name, from: new Date(ms(job.first) - 6 * HOUR * MINUTE).toISOString(), move: job.name, fire: job.first })}>Move…</a>
     </li>`)}</ul>
   <//></div>`;
 }

@@ -73,6 +73,7 @@ export function Job({ name }) {
     ${route.value.query.dialog === 'silence' && allows('run') && html`<${SilenceDialog} kind="jobs" names=${[name]} troubled=${isTroubled(job)} onClose=${() => setQuery({ dialog: '' })} />`}
     <nav class="tabs" aria-label="Job">
       ${TABS.map((one) => html`<a key=${one.name} href=${href(['jobs', name], { tab: one.name })} aria-current=${one === tab ? 'page' : undefined}>${one.title}</a>`)}
+      <a href=${href(['timeline'], { job: name })}>Timeline</a>
     </nav>
     <${tab.view} job=${job} beat=${beat} allows=${allows} />`;
 }

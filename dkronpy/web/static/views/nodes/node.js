@@ -34,6 +34,7 @@ export function Node({ name }) {
   };
   const silences = silencesOf('nodes', name);
   return html`<${Heading} title=${name} crumbs=${html`<a href=${href(['nodes'])}>Nodes</a>`} aside=${node && html`<${NodeState} node=${node} />`}>
+      <a class="button" href=${href(['timeline'], { by: 'node', node: name })}>Timeline</a>
       ${node && html`<${SilenceButton} kind="nodes" name=${name} />`}
       ${node && may('admin') && html`<button type="button" class="button" onClick=${node.drained ? undrain : () => setQuery({ dialog: 'drain' })}>${node.drained ? 'Undrain' : 'Drain…'}</button>`}
     <//>

@@ -1,0 +1,1 @@
+"""Runs of the past and fires to come on an axis of time, and where they overlap."""
