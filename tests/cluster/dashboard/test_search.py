@@ -93,7 +93,7 @@ def test_a_hasty_enter_does_no_harm(dashboard: Dashboard) -> None:
     assert len(dashboard.server.call("GET", "/v1/activity?kind=run&name=medlar")) == 1
 
     node = dashboard.server.name
-    for text, title in (("pause", "Pause scheduling"), (f"silence {node}", f"Silence {node}")):
+    for text, title in (("pause", "Pause scheduling"), (f"drain {node}", f"Drain {node}")):
         assert search(browser, text)[0] == title
         type_keys(browser, Keys.DOWN, Keys.ENTER)
         browser.click(f"dialog[aria-label^='{title}'] button", "Cancel")
