@@ -35,7 +35,8 @@ const ACTIONS = {
 /** The key of `ACTIONS` that an event stands for, if any. */
 function keyOf({ key, target, ctrlKey, metaKey, altKey, shiftKey }) {
   if (altKey || !document.getElementById('main')) return undefined; // nobody is signed in without it
-  if (ctrlKey || metaKey) return key?.toLowerCase() === 'k' && !shiftKey && (searching.value || !target.closest?.('dialog')) ? '/' : undefined;
+  if (ctrlKey || metaKey) return key?.toLowerCase() === 'k' && !shiftKey && (searching.value || !target.closest?.('dialog[open]')) ? '/' : undefined;
+  if (target.closest?.('dialog:not([open])')) return key; // a closed dialog keeps the focus until the next frame
   return target.closest?.('input, textarea, select, [contenteditable], dialog') ? undefined : key;
 }
 
