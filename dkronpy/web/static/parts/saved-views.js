@@ -3,7 +3,7 @@ import { html } from '../lib.js';
 import { here, savedViews } from '../core/saved-views.js';
 import { Icon } from './icons.js';
 import { lazy } from './lazy.js';
-import { openDialog } from './search.js';
+import { openDialog } from './silence-dialog.js';
 
 const SaveDialog = lazy(() => import('../views/search/save.js'), 'SaveDialog');
 

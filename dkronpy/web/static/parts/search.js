@@ -1,5 +1,5 @@
 // The search over everything: its button and its field. They come with the page, so that no key is lost while the rest loads.
-import { html, signal, useRef, useState } from '../lib.js';
+import { html, useRef, useState } from '../lib.js';
 import { openSearch, searching } from '../core/keys.js';
 import { Dialog } from './dialog.js';
 import { Icon } from './icons.js';
@@ -9,21 +9,13 @@ const LONGEST = 200;
 
 const Results = lazy(() => import('../views/search/results.js'), 'Results');
 
-const opened = signal(null);
-
-/** Show a dialog that belongs to no view. The component takes `onClose`. */
-export function openDialog(component) {
-  opened.value = component;
-}
-
 export function SearchButton() {
   return html`<button type="button" class="search-button" aria-haspopup="dialog" aria-keyshortcuts="/ Control+K Meta+K" onClick=${openSearch}>
     <${Icon} name="search" /><span class="roomy">Search</span><kbd aria-hidden="true">/</kbd></button>`;
 }
 
 export function Search() {
-  return html`${searching.value && html`<${SearchDialog} key=${searching.value} search=${searching.value} />`}
-    ${opened.value && html`<${opened.value} onClose=${() => openDialog(null)} />`}`;
+  return searching.value && html`<${SearchDialog} key=${searching.value} search=${searching.value} />`;
 }
 
 function SearchDialog({ search }) {

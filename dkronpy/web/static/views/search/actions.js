@@ -12,9 +12,8 @@ import { endAfterAsking, turn } from '../../parts/job-actions.js';
 import { PauseDialog } from '../../parts/pause.js';
 import { runJob, startsHere } from '../../parts/run-job.js';
 import { askToSave } from '../../parts/saved-views.js';
-import { openDialog } from '../../parts/search.js';
 import { take } from '../../parts/hand-over.js';
-import { askToSilence } from '../../parts/silence-dialog.js';
+import { askToSilence, openDialog } from '../../parts/silence-dialog.js';
 import { isTroubled } from '../../parts/trouble.js';
 import { viewOf } from '../index.js';
 
