@@ -68,7 +68,7 @@ export function OutputPanel({ path, run, onEnd }) {
     <div class="output-bar">
       <h2>Output</h2><span class="muted small grow" role="status">${told(output, live, far)}${absent}</span>
       <span class="output-tools seek">
-        <span class="finder" onKeyDown=${stepToMatch} onInput=${() => line && setQuery({ line: '' })}>
+        <span class="sought" onKeyDown=${stepToMatch} onInput=${() => line && setQuery({ line: '' })}>
           <${TextFilter} name="find" label="Search the output" placeholder="Search" className="search" />
           <span class="muted small nowrap" role="status">${find && placeAmong(hits, current, 'line')}</span></span>
         ${errors.length > 0 && html`<span class="errors">
