@@ -3632,6 +3632,44 @@ paths:
         "413": {$ref: "#/components/responses/TooLarge"}
         "421": {$ref: "#/components/responses/Misdirected"}
 
+  /v1/crontab/preview:
+    post:
+      tags: [jobs]
+      operationId: previewCrontab
+      x-needs: edit
+      summary: The jobs that the lines of a crontab would become, without creating them.
+      description: "Create each `job` with `POST /v1/jobs` and `If-None-Match: *`. The server only reads the text, none of its own files or users."
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [text]
+              additionalProperties: false
+              properties:
+                text: {type: string, maxLength: 100000, description: "Up to 1,000 lines of up to 4,000 characters.", example: "30 2 * * * /opt/backup.sh"}
+                system:
+                  type: boolean
+                  nullable: true
+                  description: Whether the lines name users, as in /etc/crontab. By default the text decides; if it is unclear, the answer is 400.
+                user: {type: string, nullable: true, description: "Who runs the commands if the lines name no users. By default, the agent's user."}
+                timezone: {type: string, nullable: true, description: "The time zone of lines without `CRON_TZ`. By default, the server's."}
+                tags: {type: object, nullable: true, additionalProperties: {type: string}, description: "Without tags, the jobs run on every node."}
+                owner: {type: string, nullable: true}
+                prefix: {type: string, nullable: true, description: Goes before the names that the server suggests.}
+                names: {type: object, nullable: true, additionalProperties: {type: string}, description: "Names to use instead, by the number of the line."}
+      responses:
+        "200":
+          description: The lines and their jobs.
+          content: {application/json: {schema: {$ref: "#/components/schemas/CrontabPreview"}}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+
   /v1/restore:
     post:
       tags: [jobs]
@@ -5971,6 +6009,38 @@ components:
           items: {$ref: '#/components/schemas/GroupUse'}
         running_count: {type: integer, description: 'How many runs hold a place, including those of jobs that your roles don''t show.'}
         waiting_count: {type: integer, description: 'How many runs wait for a place, including those of jobs that your roles don''t show.'}
+    CrontabLine:
+      type: object
+      description: A line of a crontab that is neither a comment nor a variable.
+      required: [number, text, job, description, fires, existing, notes, errors]
+      properties:
+        number: {type: integer, description: Counted from 1.}
+        text: {type: string}
+        job: {type: object, nullable: true, description: The definition to create. null if the line can't be read.}
+        description: {type: string, description: Its schedule in plain English. Empty if the job is not valid.}
+        fires:
+          type: array
+          items: {$ref: '#/components/schemas/Fire'}
+          description: Its next three fires.
+        existing: {type: string, nullable: true, description: The job that an earlier import has made of this command. Creating another
+            one would run it twice.}
+        notes:
+          type: array
+          items: {type: string}
+          description: What works differently here than in cron, and likely mistakes.
+        errors:
+          type: array
+          items: {$ref: '#/components/schemas/FieldError'}
+          description: Why the caller can't create the job like this.
+    CrontabPreview:
+      type: object
+      description: What a crontab would become.
+      required: [system, lines]
+      properties:
+        system: {type: boolean, description: 'Whether its lines were read as naming users, like those of /etc/crontab.'}
+        lines:
+          type: array
+          items: {$ref: '#/components/schemas/CrontabLine'}
     Day:
       type: object
       description: The number of executions that ended on a day (UTC).

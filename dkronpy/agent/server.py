@@ -34,6 +34,7 @@ from dkronpy.election import election as election_connections
 from dkronpy.election.claims import Claims
 from dkronpy.election.clocks import Clocks, compare, compare_once
 from dkronpy.history.contract import History, HistoryError
+from dkronpy.importing.crontab_pasted import read_pasted
 from dkronpy.leader.commit import Resources
 from dkronpy.leader.notifier import FailureLog
 from dkronpy.leader.term import LeaderTerm
@@ -333,6 +334,7 @@ class Server:
                 sources=lambda: [] if self.job_directory is None else [self.job_directory.report],
                 ask_server=self.drilled.ask,
                 refresh_comparisons=self._mover.refresh,
+                read_crontab=read_pasted,
             ),
             self._job_json,
         )

@@ -20,6 +20,7 @@ from dkronpy.api.channels import ChannelRoutes
 from dkronpy.api.cluster import ClusterRoutes, KeyringRoutes, SettingsRoutes
 from dkronpy.api.comparisons import ComparisonRoutes
 from dkronpy.api.context import Context, Services
+from dkronpy.api.crontabs import CrontabRoutes
 from dkronpy.api.drill import DrillRoutes
 from dkronpy.api.events import Events
 from dkronpy.api.execution_reader import ExecutionReader
@@ -120,6 +121,7 @@ def build(services: Services, job_json: JobJson) -> web.Application:
         ActivityRoutes(context),
         RestoreRoutes(context),
         ApplyRoutes(context),
+        CrontabRoutes(context),
         WhatIfRoutes(context),
         TimelineRoutes(context),
         HealthRoutes(context),

@@ -24,6 +24,7 @@ from dkronpy.model.calendar import Calendar
 from dkronpy.model.drill import Condition, Strike
 from dkronpy.model.job import Job
 from dkronpy.model.member import Member, Peer
+from dkronpy.model.pasted import PastedCrontab, PastedLines
 from dkronpy.model.records import SourceReport
 from dkronpy.notify.messenger import Messenger
 from dkronpy.planning.exclusions import Exclusions
@@ -112,6 +113,8 @@ class Services:
     """Returns a server's condition for a drill, and gives it the strike, if any. Raises ConnectionError."""
     refresh_comparisons: Callable[[], Awaitable[str]]
     """Has the leader ask the old schedulers now. Returns why the comparisons may not be current, or ""."""
+    read_crontab: Callable[[PastedCrontab, Sequence[Job]], PastedLines]
+    """Converts a crontab, given the existing jobs. Raises SpecError."""
 
 
 # ---- What the API builds from them.

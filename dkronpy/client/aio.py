@@ -29,6 +29,7 @@ if TYPE_CHECKING:
         Comparison,
         ComparisonDetails,
         ConcurrencyGroup,
+        CrontabPreview,
         Day,
         Drill,
         DrillResult,
@@ -357,6 +358,11 @@ class AsyncClient:
         """Return the next fires for the scheduling fields of a job, which need not exist."""
         body = {**definition, "count": count}
         return (await self._ask("POST", "/v1/schedule/preview", body=body))["fires"]
+
+    async def preview_crontab(self, text: str, options: Mapping[str, Any] | None = None) -> CrontabPreview:
+        """Return the jobs that the lines of a crontab would become, and write nothing. The `options` may have `system`,
+        `user`, `timezone`, `tags`, `owner`, `prefix` and `names`."""
+        return await self._ask("POST", "/v1/crontab/preview", body={**(options or {}), "text": text})
 
     async def explain(self, name: str, at: str | None = None, *, minute: bool = False, around: int = 0) -> Explanation:
         """Explain why a job ran, did not run, ran late or will run `at` a time (RFC 3339; default: its next fire).

@@ -310,6 +310,34 @@ class ConcurrencyGroup(TypedDict):
     """How many runs wait for a place, including those of jobs that your roles don't show."""
 
 
+class CrontabLine(TypedDict):
+    """A line of a crontab that is neither a comment nor a variable."""
+
+    number: int
+    """Counted from 1."""
+    text: str
+    job: dict[str, Any] | None
+    """The definition to create. null if the line can't be read."""
+    description: str
+    """Its schedule in plain English. Empty if the job is not valid."""
+    fires: list[Fire]
+    """Its next three fires."""
+    existing: str | None
+    """The job that an earlier import has made of this command. Creating another one would run it twice."""
+    notes: list[str]
+    """What works differently here than in cron, and likely mistakes."""
+    errors: list[dict[str, str]]
+    """Why the caller can't create the job like this."""
+
+
+class CrontabPreview(TypedDict):
+    """What a crontab would become."""
+
+    system: bool
+    """Whether its lines were read as naming users, like those of /etc/crontab."""
+    lines: list[CrontabLine]
+
+
 class Day(TypedDict):
     """The number of executions that ended on a day (UTC)."""
 

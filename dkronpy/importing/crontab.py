@@ -12,7 +12,7 @@ from functools import partial
 from itertools import takewhile
 from typing import Final, NamedTuple
 
-from dkronpy.importing.changes import ChangeKind
+from dkronpy.importing.changes import ChangeKind, ImportChange
 from dkronpy.importing.crontab_times import REBOOT, cron_fires, read_times
 from dkronpy.importing.dump import Json
 from dkronpy.importing.mapped import JobDraft, Mapped, payload, program_name, shell_line
@@ -30,6 +30,11 @@ PATH: Final = "/usr/bin:/bin:/usr/sbin:/sbin:/usr/local/bin:/usr/local/sbin"
 _FORMER_PATH: Final = "/usr/bin:/bin"
 """The PATH that release 0.1 gave to jobs."""
 
+NO_USER: Final = ImportChange(
+    ChangeKind.MEANING,
+    "cron ran it as the crontab's owner in their home; here it runs as the agent's user in /: set --user",
+)
+
 _HOMELESS: Final = "nobody"
 """A user whose home often doesn't exist. Debian's cron then starts the job in another directory."""
 
@@ -37,7 +42,7 @@ _VARIABLE: Final = re.compile(r"""\s*("[^"]*"|'[^']*'|[^\s="']+)\s*=\s*("[^"]*"|
 _ASSIGNMENT: Final = re.compile(r"""\s*["']?[A-Za-z_]\w*["']?\s*=""", re.ASCII)
 _TIME: Final = re.compile(rf"(?:[*?\d,/#LW-]|{'|'.join((*MONTH.names.split(), *WEEKDAY.names.split()))})+", re.ASCII)
 """What looks like a time field, also one of Quartz or Spring."""
-RECORDED: Final = re.compile(r"""\bdkron(?:py)?['"]?\s+record\s+(?:--\w+(?:=|\s+)(?:'[^']*'|\S+)\s+)*([\w-]+)""")
+RECORDED: Final = re.compile(r"""\bdkron(?:py)?['"]?\s+record\s+(?:--\w+(?:=|\s+)(?>'[^']*'\s+|\S+\s+))*([\w-]+)""")
 """A wrapped command up to its job's name."""
 _RECORDING: Final = re.compile(rf"(?:'[^']*|\S*(?:\s-m\s+)?){RECORDED.pattern}\s+--\s+")
 """What `dkron import crontab --record` has put before a command."""
@@ -255,8 +260,7 @@ def _run(draft: JobDraft, command: str, stdin: str, user: str, env: dict[str, st
     elif user:
         before.append(f"cd ~{user} || exit 1" if re.fullmatch(r"[a-z_][a-z0-9_.-]*", user) else 'cd "$HOME" || exit 1')
     else:
-        text = "cron ran it as the crontab's owner in their home; here it runs as the agent's user in /: set --user"
-        draft.note(ChangeKind.MEANING, text)
+        draft.changes.append(NO_USER)
     line = command if shell in ("/bin/sh", "sh") else f"exec {shlex.quote(shell)} -c {shlex.quote(command)}"
     config = {**shell_line(line, variables, before=before), "clean_env": "true"}
     if user:

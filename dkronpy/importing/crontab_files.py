@@ -32,60 +32,20 @@ _ARGUMENT: Final = re.compile(r"[|&;<>)%]|-(?!n\s)")
 
 _INTERPRETER: Final = re.compile(r"(?:php|python|perl|ruby|node|java)[0-9.]*")
 """Programs that run a file. The crontab's machine may have them."""
+LAUNCHER: Final = re.compile(
+    rf"{_INTERPRETER.pattern}|(?:ba|da|z)?sh|chronic|env|exec|flock|ionice|nice|nohup|sudo|timeout"
+)
+"""Programs that run another one."""
+_SERVICE: Final = re.compile(r"(?:apache|nobody|postgres|www-data)(?:[:/].*)?")
+"""Users that often run jobs."""
 
 
-class _IsUser(Enum):
-    """Whether the first word after a line's time is a user."""
+class Surroundings(NamedTuple):
+    """What is known about a crontab's machine. `is_program` takes a word and the PATH."""
 
-    YES = auto()
-    PERHAPS = auto()
-    HARDLY = auto()
-    NO = auto()
-
-
-def has_users(text: str) -> bool:
-    """Whether the lines name users before their commands. Raises ValueError if it is unclear."""
-    signs: dict[_IsUser, tuple[int, str, str]] = {}
-    for entry in islice(entries(text), _ENOUGH):
-        time, *words = words_of(entry.line, 1)
-        try:
-            if time != REBOOT:
-                read_times(time)
-        except ValueError:
-            continue
-        if words:
-            word, rest = words[0], " ".join(words[1:])
-            signs.setdefault(_is_user(word, rest, entry.env.get("PATH", PATH)), (entry.number, word, rest))
-    sure = signs.get(_IsUser.YES)
-    if sure and _IsUser.NO not in signs:
-        return True
-    unsure = sure or (None if _IsUser.NO in signs else signs.get(_IsUser.PERHAPS))
-    if unsure is None:
-        return False
-    number, user, command = unsure
-    raise ValueError(
-        f"line {number} may run {command[:60]!r} as the user {user}, or the program {user!r}:"
-        " give --system if the file has a column with users, or --no-system"
-    )
-
-
-def _is_user(word: str, rest: str, path: str) -> _IsUser:
-    """Say whether a word is a user, and the rest of the line a command."""
-    if not _USER.fullmatch(word) or not rest or _ARGUMENT.match(rest):
-        return _IsUser.NO
-    if word == "root":
-        return _IsUser.YES
-    program, account = _is_program(word, path), _is_account(word)
-    if program and not account:
-        return _IsUser.NO
-    if _SCRIPT.match(rest):
-        return _IsUser.YES
-    first = rest.split()[0]
-    elsewhere = _COMMAND.match(rest) and not Path(first).exists()  # its machine may have the program
-    command = _is_program(first, path) or elsewhere
-    if account and not program:
-        return _IsUser.YES if command else _IsUser.PERHAPS
-    return _IsUser.PERHAPS if command else _IsUser.HARDLY
+    is_program: Callable[[str, str], bool]
+    is_account: Callable[[str], bool]
+    has_file: Callable[[str], bool]
 
 
 @cache
@@ -100,6 +60,66 @@ def _is_account(word: str) -> bool:
     except KeyError:
         return False
     return True
+
+
+_HERE: Final = Surroundings(_is_program, _is_account, os.path.exists)
+ELSEWHERE: Final = Surroundings(
+    is_program=lambda word, _: bool(BUILTIN.fullmatch(word) or LAUNCHER.fullmatch(word)),
+    is_account=lambda word: bool(_SERVICE.fullmatch(word)),
+    has_file=lambda _: False,
+)
+"""Any machine. It never looks at this one."""
+
+
+class _IsUser(Enum):
+    """Whether the first word after a line's time is a user."""
+
+    YES = auto()
+    PERHAPS = auto()
+    HARDLY = auto()
+    NO = auto()
+
+
+def has_users(text: str, machine: Surroundings = _HERE) -> bool:
+    """Whether the lines name users before their commands. Raises ValueError if it is unclear."""
+    signs: dict[_IsUser, tuple[int, str, str]] = {}
+    for entry in islice(entries(text), _ENOUGH):
+        time, *words = words_of(entry.line, 1)
+        try:
+            if time != REBOOT:
+                read_times(time)
+        except ValueError:
+            continue
+        if words:
+            word, rest = words[0], " ".join(words[1:])
+            signs.setdefault(_is_user(word, rest, entry.env.get("PATH", PATH), machine), (entry.number, word, rest))
+    sure = signs.get(_IsUser.YES)
+    if sure and _IsUser.NO not in signs:
+        return True
+    unsure = sure or (None if _IsUser.NO in signs else signs.get(_IsUser.PERHAPS))
+    if unsure is None:
+        return False
+    number, user, command = unsure
+    raise ValueError(f"line {number} may run {command[:60]!r} as the user {user}, or the program {user!r}")
+
+
+def _is_user(word: str, rest: str, path: str, machine: Surroundings) -> _IsUser:
+    """Say whether a word is a user, and the rest of the line a command."""
+    if not _USER.fullmatch(word) or not rest or _ARGUMENT.match(rest):
+        return _IsUser.NO
+    if word == "root":
+        return _IsUser.YES
+    program, account = machine.is_program(word, path), machine.is_account(word)
+    if program and not account:
+        return _IsUser.NO
+    if _SCRIPT.match(rest):
+        return _IsUser.YES
+    first = rest.split()[0]
+    elsewhere = _COMMAND.match(rest) and not machine.has_file(first)  # its machine may have the program
+    command = machine.is_program(first, path) or elsewhere
+    if account and not program:
+        return _IsUser.YES if command else _IsUser.PERHAPS
+    return _IsUser.PERHAPS if command else _IsUser.HARDLY
 
 
 # ---- Finds crontabs, and determines which users run their commands.
@@ -174,7 +194,8 @@ def _with_users(name: str, path: Path, text: str, given: Given, note: Note) -> C
         system = has_users(text)
     except ValueError as error:
         if not given.user:
-            raise ValueError(f"{name}: {error}") from None
+            fix = "give --system if the file has a column with users, or --no-system"
+            raise ValueError(f"{name}: {error}: {fix}") from None
         system = False
     if system and given.user:
         note(f"{name}: its lines seem to name users: give --system instead of --user if they do")

@@ -69,6 +69,11 @@ _SIGNS: Final[tuple[Callable[[_Line], Hashable], ...]] = (
 )
 """What a line and its job have in common, from the surest sign to the weakest: everything; all but the time; only the
 command, for another user or on other nodes; only the place, with another command."""
+_COMMAND_SIGNS: Final[tuple[Callable[[_Line], Hashable], ...]] = (
+    _SIGNS[0],
+    lambda line: (line.command, line.stdin, line.when),
+    lambda line: (line.command, line.stdin),
+)
 
 
 def match_jobs(
@@ -85,18 +90,7 @@ def match_jobs(
         for number, job in enumerate(found)
         if (line := _line(job.document, name_for(origin.prefix + job.wish)))
     }
-    names: dict[int, str] = {}
-    for sign in _SIGNS:
-        jobs: defaultdict[Hashable, deque[_Line]] = defaultdict(deque)
-        for line in known:
-            jobs[sign(line)].append(line)
-        for number, line in lines.items():
-            same = jobs.get(sign(line), ()) if number not in names else ()
-            if old := next(filter(line.may_be, same), None):
-                jobs[sign(line)].remove(old)
-                names[number] = old.name
-        taken = set(names.values())
-        known = [line for line in known if line.name not in taken]
+    names, known = _paired(lines, known, _SIGNS)
     new = Names(origin.prefix, [*names.values(), *(line.name for line in known)])
     named = [renamed(job, names.get(number) or new.new(job.wish)) for number, job in enumerate(found)]
     unread = {name_for(origin.prefix + job.wish) for job in found if job.problem}
@@ -110,6 +104,33 @@ def match_jobs(
         and (line.file != STANDARD_INPUT or line.user in users)
     ]
     return named, gone
+
+
+def earlier_jobs(documents: Sequence[Mapping[str, Any]], stored: Iterable[Mapping[str, Any]]) -> dict[int, str]:
+    """Return the names of the imported jobs that have the commands of these, by their index. Names and places don't
+    count, because they say nothing about a pasted crontab."""
+    lines = {number: line for number, job in enumerate(documents) if (line := _line(job, ""))}
+    known = [line for job in stored if (line := _line(job, job["name"]))]
+    return _paired(lines, known, _COMMAND_SIGNS)[0]
+
+
+def _paired(
+    lines: Mapping[int, _Line], known: list[_Line], signs: Iterable[Callable[[_Line], Hashable]]
+) -> tuple[dict[int, str], list[_Line]]:
+    """Return the name of the known job for each line that has one, and the jobs that are left."""
+    names: dict[int, str] = {}
+    for sign in signs:
+        jobs: defaultdict[Hashable, deque[_Line]] = defaultdict(deque)
+        for line in known:
+            jobs[sign(line)].append(line)
+        for number, line in lines.items():
+            same = jobs.get(sign(line), ()) if number not in names else ()
+            if old := next(filter(line.may_be, same), None):
+                jobs[sign(line)].remove(old)
+                names[number] = old.name
+        taken = set(names.values())
+        known = [line for line in known if line.name not in taken]
+    return names, known
 
 
 def _line(job: Mapping[str, Any], name: str) -> _Line | None:

@@ -153,7 +153,7 @@ def _config(config: Json, env: Mapping[str, str]) -> Json:
     return {**config, "env": _env(tuple(env.items()))} if env else config
 
 
-@functools.cache
+@functools.lru_cache(maxsize=256)
 def _env(variables: tuple[tuple[str, str], ...]) -> str:
     """Return variables as NAME=value,… if that is read back correctly, otherwise as a JSON object. Cached, because the
     jobs of a source often have the same variables. Raises ValueError for an invalid name."""

@@ -31,6 +31,7 @@ from dkronpy.config import Settings
 from dkronpy.gossip.gossip import KeyReport
 from dkronpy.history.contract import History
 from dkronpy.history.sqlite.history import SqliteHistory
+from dkronpy.importing.crontab_pasted import read_pasted
 from dkronpy.metrics import Metrics
 from dkronpy.model.drill import Condition, Strike
 from dkronpy.model.execution import Execution, OutputChunk, State
@@ -236,6 +237,7 @@ async def api_node(
         sources=lambda: node.sources,
         ask_server=cluster.ask,
         refresh_comparisons=cluster.refresh,
+        read_crontab=read_pasted,
     )
     # Not `catalog.run`: its periodic writes would change the store at times that tests can't foresee.
     running = [asyncio.create_task(mirror.run()), asyncio.create_task(catalog.auditor.run())]

@@ -33,6 +33,7 @@ OF_MESSAGES = {"useTakeLink"}
 """Operations whose acts `test_take_page.py` checks."""
 WITHOUT_ACT = {
     "previewCalendar": "changes nothing",
+    "previewCrontab": "changes nothing",
     "previewRecipients": "changes nothing",
     "previewSchedule": "changes nothing",
     "previewTimeline": "changes nothing",

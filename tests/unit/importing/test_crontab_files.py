@@ -45,7 +45,7 @@ def test_lines_may_name_users(lines: list[str], users: bool) -> None:
     ],
 )
 def test_lines_that_can_be_read_both_ways(lines: list[str]) -> None:
-    with pytest.raises(ValueError, match=r"line 1 may run '.*' as the user .*, or the program .*: give --system"):
+    with pytest.raises(ValueError, match=r"line 1 may run '.*' as the user .*, or the program '.*'"):
         has_users("\n".join(lines))
 
 
