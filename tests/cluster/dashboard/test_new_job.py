@@ -24,7 +24,7 @@ def test_four_things_are_on_the_first_screen(dashboard: Dashboard, size: tuple[i
     browser.size(*size)
     try:
         dashboard.open("/new")
-        browser.shows("On all nodes", "nodes run it")
+        browser.shows("any node", "1 of 4 nodes")
         assert max(browser.script(LOWEST)) <= 0
         assert browser.script("return document.querySelectorAll('details[open]').length") == 0
         assert browser.violations() == []
@@ -38,7 +38,6 @@ def test_a_name_as_people_write_it_and_one_of_several_nodes(dashboard: Dashboard
     browser.fill("#field-name", "Nightly Backup")
     browser.find("#field-name-help", "nightly-backup")
     browser.fill("#field-executor_config-command", "true")
-    browser.click(".mode", "On one of")
     browser.shows("1 of 4 nodes")
     choose(browser, "select[aria-label=Nodes]", "dkron_server=true")
     browser.shows("1 of 3 with dkron_server=true")

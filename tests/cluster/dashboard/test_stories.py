@@ -51,11 +51,10 @@ def test_make_a_nightly_job_on_one_of_some_nodes(dashboard: Dashboard) -> None:
     hand.click("a", "New job")
     hand.fill("#field-name", "Story Backup")
     hand.fill("#field-executor_config-command", "true")
-    hand.click(".mode", "On one of")
     hand.click('select[aria-label="Nodes"] option', "dkron_server=true")
     hand.click("button", "Create")
     browser.shows("story-backup was created.")
-    assert hand.clicks == 7
+    assert hand.clicks == 6
     made = server.call("GET", "/v1/jobs/story-backup")
     assert (made["schedule"], made["displayname"]) == ("0 3 * * *", "Story Backup")
     assert made["tags"] == {"dkron_server": "true:1"}

@@ -80,6 +80,7 @@ def views(dashboard: Dashboard) -> dict[str, str]:
         "/access/roles": "Manages the cluster",
         "/role": "For which jobs",
         "/new": "Matching nodes",
+        "/import": "Who runs the commands",
         "/edit/view-bad": "At 02:30",
         "/nowhere": "Page not found",
     }

@@ -23,6 +23,7 @@ const Comparison = lazy(() => import('./compare/comparison.js'), 'Comparison');
 const Editor = lazy(() => import('./editor/editor.js'), 'Editor');
 const Execution = lazy(MOST_USED.run, 'Execution');
 const Groups = lazy(() => import('./groups.js'), 'Groups');
+const Import = lazy(() => import('./start/import.js'), 'Import');
 const Job = lazy(MOST_USED.job, 'Job');
 const Jobs = lazy(MOST_USED.jobs, 'Jobs');
 const Load = lazy(() => import('./load.js'), 'Load');
@@ -70,6 +71,7 @@ function found({ path, query }) {
       if (third === 'runs' && fourth) return { component: Execution, props: { job: second, run: fourth }, key };
       return second ? { component: Job, props: { name: second }, key } : { component: Jobs, props: {}, key };
     case 'new': return { component: Editor, props: { from: query.from }, key: `new ${query.from ?? ''}`, need: 'edit' };
+    case 'import': return { component: Import, props: {}, key, need: 'edit' };
     case 'edit': return { component: second ? Editor : NotFound, props: { name: second }, key, need: 'edit' };
     case 'runs': return { component: Runs, props: {}, key };
     case 'timeline': return { component: Timeline, props: {}, key };

@@ -58,6 +58,7 @@ function Form({ name, channel, chosen, others }) {
     const own = inputs.map(({ path }) => path.split('.')[0]);
     kept.current[kind] = Object.fromEntries(own.map((field) => [field, draft[field]]));
     form.changeAll({ ...draft, ...Object.fromEntries(own.map((field) => [field, undefined])), ...(kept.current[other] ?? emptyOf(other)) });
+    own.forEach(form.forget);
     setKind(other);
   };
   const has = (secret) => channel.type === kind && (draft.notifier ?? '') === (channel.notifier ?? '') && channel.secrets.includes(secret);

@@ -25,17 +25,17 @@ import { Names } from './rows.js';
 import { Schedules } from './schedules.js';
 import { isSet, toldOf } from './told.js';
 import { When } from './when.js';
-import { Where } from './where.js';
+import { oneNode, Where } from './where.js';
 
 const PARTS = { schedules: Schedules, exclusions: Exclusions, parameters: Parameters, notify: Notify };
 
-/** A new job follows the clock of whoever writes it. */
-const fresh = () => ({ ...BLANK, timezone: VIEWER });
+/** A new job runs on one node, and follows the clock of whoever writes it. */
+const fresh = async (signal) => ({ job: { ...BLANK, timezone: VIEWER, tags: await oneNode(signal) }, tag: '' });
 
 /** `name`: the job to edit; `from`: the job to clone. */
 export function Editor({ name, from }) {
   const source = name ?? from;
-  const { data, error } = useLoad((signal) => (source ? fetchJob(source, signal) : Promise.resolve({ job: fresh(), tag: '' })), [source]);
+  const { data, error } = useLoad((signal) => (source ? fetchJob(source, signal) : fresh(signal)), [source]);
   const title = name ? `Edit ${name}` : from ? `Clone of ${from}` : 'New job';
   const crumbs = html`<a href=${href(['jobs'])}>Jobs</a>${source && html` / <a href=${href(['jobs', source])}>${source}</a>`}`;
   return html`<${Heading} title=${title} crumbs=${crumbs} />

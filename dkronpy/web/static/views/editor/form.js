@@ -10,26 +10,31 @@ import { useCommandWarnings, usePreview } from './preview.js';
 
 /**
  * `change(path, value)` and `changeAll(draft)` change the draft. `faults(path, deep)` returns the errors of a value
- * (`deep`: and of its parts) from the last attempt to save. `refuse(errors)` sets the errors of a failed save; `attempt`
- * counts them. `release()`: the draft is saved, so the view may be left without a question. `editing`: whether the record
+ * (`deep`: and of its parts) from the last attempt to save. `refuse(errors)` sets the errors of an attempt; `attempt`
+ * counts them. A change removes those of its value and those of the whole draft, and so does `forget(path)`.
+ * `release()`: the draft is saved, so the view may be left without a question. `editing`: whether the record
  * exists already. `names` are those to complete.
  */
 export function useDraft(start, editing) {
   const [draft, setDraft] = useState(start);
   const [{ errors, attempt }, setRefused] = useState({ errors: [], attempt: 0 });
   const release = useUnsaved(JSON.stringify(draft) !== JSON.stringify(start));
-  const keep = (others) => others.length < errors.length && setRefused({ errors: others, attempt });
+  const drop = (isSolved) => setRefused((old) => {
+    const others = old.errors.filter(({ field }) => field && !isSolved(field));
+    return others.length < old.errors.length ? { ...old, errors: others } : old;
+  });
+  const forget = (path) => drop((field) => within(field, path) || within(path, field));
   return {
-    draft, editing, errors, attempt, release, names: {},
+    draft, editing, errors, attempt, release, forget, names: {},
     change(path, value) {
       setDraft((old) => withValue(old, path, value));
-      keep(errors.filter(({ field }) => !within(field, path) && !(field && within(path, field))));
+      forget(path);
     },
     changeAll(changed) {
       setDraft(changed);
-      keep(errors.filter(({ field }) => !(field.split('.')[0] in differences(draft, changed))));
+      drop((field) => field.split('.')[0] in differences(draft, changed));
     },
-    refuse: (found) => setRefused({ errors: found, attempt: attempt + 1 }),
+    refuse: (faults) => setRefused((old) => ({ errors: faults, attempt: old.attempt + 1 })),
     faults: finder(errors),
   };
 }
@@ -80,6 +85,7 @@ export function useSaving(form) {
     setBusy(true);
     try {
       const path = await write();
+      form.refuse([]);
       form.release();
       if (path) go(path);
     } catch (fault) {

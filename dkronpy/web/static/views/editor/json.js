@@ -10,7 +10,9 @@ export function Json({ draft, onDraft }) {
   const [fault, setFault] = useState('');
   const element = useRef(null);
   useEffect(() => {
-    if (document.activeElement !== element.current) setText(JSON.stringify(draft, null, 2));
+    if (document.activeElement === element.current) return;
+    setText(JSON.stringify(draft, null, 2));
+    setFault('');
   }, [draft]);
   const type = (event) => {
     setText(event.target.value);

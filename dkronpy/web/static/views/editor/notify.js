@@ -42,8 +42,7 @@ export function Notify({ form }) {
     setChosen('these');
     change({ to: list });
   };
-  return html`<${InWords} draft=${draft} />
-    <fieldset class="modes"><legend>Notify</legend>
+  return html`<fieldset class="modes"><legend>Notify</legend>
       ${Object.entries(MODES).map(([name, title]) => html`<label key=${name} class="mode"><input type="radio" name="notify" value=${name} data-path=${mode === name ? 'notify' : undefined}
         checked=${mode === name} onChange=${() => turn(name)} /><span>${title}</span></label>`)}</fieldset>
     ${mode === 'these' && html`<div class="checks" role="group" aria-label="Channels">
@@ -59,12 +58,13 @@ export function Notify({ form }) {
       }} />
       <${Field} form=${form} field=${{ path: 'expected', label: 'Expected duration', kind: 'text', help: 'Longer runs are reported, such as 30m. 0s: when they take far longer than usual.' }} />
     </div>
-    ${mode !== 'nobody' && html`<${Escalation} form=${form} path="notify.escalate" escalate=${notify.escalate} write=${(escalate) => change({ escalate })} />`}`;
+    ${mode !== 'nobody' && html`<${Escalation} form=${form} path="notify.escalate" escalate=${notify.escalate} write=${(escalate) => change({ escalate })} />`}
+    <${InWords} draft=${draft} />`;
 }
 
-/** Says who would be told about the draft. */
+/** Says who would be told about the draft. The answer comes late, so it stands last and keeps its room: nothing moves under the pointer. */
 function InWords({ draft: { name, notify, tags, metadata, concurrency_groups: groups, owner, owner_email: email } }) {
   const body = useSettled(JSON.stringify({ name, notify, tags, metadata, concurrency_groups: groups, owner, owner_email: email }));
   const { data, error } = useLoad((signal) => post('notifications/preview', JSON.parse(body), { signal }), [body]);
-  return html`<p class="in-words bell" role="status">${data && !error && html`<${Icon} name=${data.recipients.length ? 'bell' : 'bell-off'} /><span>Notifies ${data.description}</span>`}</p>`;
+  return html`<p class="in-words bell ${error ? 'outdated' : ''}" role="status">${data && html`<${Icon} name=${data.recipients.length ? 'bell' : 'bell-off'} /><span>Notifies ${data.description}</span>`}</p>`;
 }

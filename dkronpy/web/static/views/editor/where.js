@@ -3,10 +3,10 @@ import { html } from '../../lib.js';
 import { get } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 
-const MODES = { all: 'On all nodes', one: 'On one of…', each: 'On each of…', node: 'On this node…' };
+const MODES = { one: 'On one of…', node: 'On this node…', each: 'On each of…', all: 'On all nodes' };
 
 /** Tags that say something about a node, not what it is for. */
-const TOLD = new Set(['node', 'server', 'version', 'rpc_addr', 'port', 'http_addr', 'http_scheme', 'dkron_version', 'dkron_rpc_addr']);
+const TOLD = new Set(['node', 'server', 'version', 'rpc_addr', 'port', 'http_addr', 'http_scheme', 'dkron_version', 'dkron_rpc_addr', 'dkron_executors']);
 
 /** {mode, and the tag as KEY=VALUE} for a job's tags; null if they say more than can be chosen here. */
 export function whereOf(tags) {
@@ -37,10 +37,19 @@ function tagged(nodes) {
   return { found, shared };
 }
 
-export function Where({ form }) {
+const isReady = (node) => node.status === 'alive' && !node.drained;
+
+/** The tags of a job that runs once: on any node if all of them share a tag, otherwise on any server. */
+export async function oneNode(signal) {
+  const { shared } = tagged((await get('nodes', {}, { signal })).filter(isReady));
+  return tagsOf({ mode: 'one', tag: shared ?? 'dkron_server=true' });
+}
+
+/** `hint` helps to choose a single node. */
+export function Where({ form, hint = '' }) {
   const { data } = useLoad((signal) => get('nodes', {}, { signal }), []);
   const able = form.executor?.nodes;
-  const nodes = (data ?? []).filter((node) => node.status === 'alive' && !node.drained && (able?.includes(node.name) ?? true));
+  const nodes = (data ?? []).filter((node) => isReady(node) && (able?.includes(node.name) ?? true));
   const { found, shared } = tagged(nodes);
   const where = whereOf(form.draft.tags);
   const plain = Object.keys(found).filter((tag) => tag !== shared && !TOLD.has(tag.split('=')[0])).sort();
@@ -59,7 +68,7 @@ export function Where({ form }) {
     <div class="clicks">
       ${where?.tag && html`<select class="input" aria-label=${where.mode === 'node' ? 'Node' : 'Nodes'} value=${where.tag} onChange=${(event) => turn({ ...where, tag: event.target.value })}>
         ${offered.map((tag) => html`<option key=${tag} value=${tag}>${words(tag)}</option>`)}</select>`}
-      ${data && html`<span class="muted" role="status">${told(where, found, nodes.length, shared)}</span>`}
+      ${data && html`<span class="muted" role="status">${told(where, found, nodes.length, shared) || hint}</span>`}
     </div>
   </div>`;
 }
@@ -71,5 +80,7 @@ function told(where, found, all, shared) {
   const fitting = found[where.tag]?.length ?? 0;
   if (!fitting) return 'No live node matches: runs would wait or be skipped.';
   if (where.mode === 'node') return '';
-  return `${where.mode === 'one' ? 1 : fitting} of ${where.mode === 'one' ? fitting : all}${where.tag === shared ? ' nodes' : ` with ${where.tag}`}`;
+  if (where.mode === 'each') return `${fitting} of ${all} with ${where.tag}`;
+  if (where.tag !== shared) return `1 of ${fitting} with ${where.tag}`;
+  return all === 1 ? `There is one node. New ones count if they have ${shared}.` : `1 of ${all} nodes, which all have ${shared}`;
 }

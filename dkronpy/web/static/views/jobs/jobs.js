@@ -1,18 +1,24 @@
 // The jobs, as one list or in folders. The server searches, filters, sorts and pages them.
 import { html, useState } from '../../lib.js';
 import { may } from '../../core/access.js';
+import { overview } from '../../core/live.js';
 import { href, route } from '../../core/router.js';
 import { Icon } from '../../parts/icons.js';
+import { lazy } from '../../parts/lazy.js';
 import { Heading } from '../../parts/page.js';
 import { filtersOf, JobFilters } from './filters.js';
 import { JobFolders } from './folders.js';
 import { JobList } from './list.js';
 
+const FirstJob = lazy(() => import('../start/first-job.js'), 'FirstJob');
+
 export function Jobs() {
   const filters = filtersOf(route.value.query);
   const [shown, setShown] = useState(false);
+  if (overview.value?.jobs.total === 0) return html`<${Heading} title="Jobs">${may('edit') && html`<a class="button" href=${href(['new'])}><${Icon} name="plus" />New job</a>`}<//><${FirstJob} />`;
   return html`
     <${Heading} title="Jobs">
+      ${may('edit') && html`<a class="button" href=${href(['import'])}>Import a crontab</a>`}
       ${may('edit') && html`<a class="button primary" href=${href(['new'])}><${Icon} name="plus" />New job</a>`}
     <//>
     <${JobFilters} listed=${shown} />

@@ -19,6 +19,7 @@ import { Running, Upcoming } from './now.js';
 import { Recovered, Unsettled } from './recovered.js';
 
 const FirstJob = lazy(() => import('../start/first-job.js'), 'FirstJob');
+const FirstChannel = lazy(() => import('../start/first-channel.js'), 'FirstChannel');
 const NORMAL = '24h';
 const EVERY = 5000; // ms between two requests while things change
 const SHARED = 5100; // ms after which the server no longer gives an answer from before a change
@@ -49,6 +50,7 @@ export function Overview() {
         <${Silences} silences=${state.silences.filter(({ id }) => !inRows.has(id))} />
         ${!lost && html`<div class="halves even"><${Running} state=${state} /><${Upcoming} state=${state} /></div>`}`}
       ${report && html`<${RunsChart} report=${report} time=${time} />`}
+      ${report && !lost && html`<${FirstChannel} />`}
     </div>`}`;
 }
 

@@ -1,0 +1,131 @@
+// Turns a pasted crontab into jobs. The server reads the text; this form adds what a crontab doesn't say.
+import { html, useRef, useState } from '../../lib.js';
+import { post } from '../../core/api.js';
+import { overview } from '../../core/live.js';
+import { useLoad } from '../../core/load.js';
+import { href } from '../../core/router.js';
+import { who } from '../../core/session.js';
+import { serverZone } from '../../core/zones.js';
+import { Card, Failure, Heading } from '../../parts/page.js';
+import { Faults } from '../editor/faults.js';
+import { Completions, Field } from '../editor/field.js';
+import { useDraft, useSaving, withPreview } from '../editor/form.js';
+import { useSettled } from '../editor/preview.js';
+import { Where } from '../editor/where.js';
+import { Imported } from './imported.js';
+import { atBoot, Differences, jobsInWords, Lines, Unread } from './lines.js';
+import { EXAMPLE, takePasted, usePaste } from './paste.js';
+
+export function Import() {
+  const [created, setCreated] = useState(null);
+  const node = overview.value?.node;
+  return html`<${Heading} title="Import a crontab" crumbs=${html`<a href=${href(['jobs'])}>Jobs</a>`} />
+    ${created ? html`<${Imported} lines=${created} />` : node && who.value && html`<${Form} node=${node} onCreated=${setCreated} />`}`;
+}
+
+/** A key for each line of a text, which it keeps when other lines come or go. */
+function keysOf(text) {
+  const seen = new Map();
+  return text.split('\n').map((line) => `${seen.set(line, (seen.get(line) ?? 0) + 1).get(line)} ${line}`);
+}
+
+/** What the server makes of the draft, with the `key` of each line. `names` has the chosen names by these keys. */
+async function preview({ names, ...draft }, signal) {
+  const keys = keysOf(draft.text);
+  const numbered = keys.flatMap((key, index) => (key in names ? [[index + 1, names[key]]] : []));
+  const answer = await post('crontab/preview', { ...draft, names: Object.fromEntries(numbered) }, { signal });
+  return { ...answer, lines: answer.lines.map((line) => ({ ...line, key: keys[line.number - 1] })) };
+}
+
+const refusal = (errors) => Object.assign(new Error(), { errors });
+
+function Form({ node, onCreated }) {
+  const [start] = useState(() => ({ text: takePasted(), system: null, user: '', timezone: serverZone.value, tags: { node }, owner: '', prefix: '', names: {} }));
+  const plain = useDraft(start, false);
+  const { draft } = plain;
+  const asked = useSettled(JSON.stringify(draft));
+  const { data, error, reload } = useLoad((signal) => (JSON.parse(asked).text.trim() ? preview(JSON.parse(asked), signal) : Promise.resolve(null)), [asked]);
+  const form = withPreview(plain, { error });
+  const { save } = useSaving(form);
+  const [ticks, setTicks] = useState({});
+  const [disabled, setDisabled] = useState(true);
+  const created = useRef([]); // also those of an attempt that failed halfway
+  usePaste((text) => form.change('text', draft.text.trim() ? `${draft.text.trimEnd()}\n${text}` : text));
+
+  const isChosen = (line) => Boolean(line.job) && (ticks[line.key] ?? !(line.existing || atBoot(line)));
+  const tick = (changed, chosen) => {
+    setTicks((old) => ({ ...old, ...Object.fromEntries(changed.map(({ key }) => [key, chosen])) }));
+    form.forget('line');
+  };
+  const rename = ({ key }, name) => {
+    form.change('names', { ...draft.names, [key]: name });
+    form.forget('line');
+  };
+  const create = async () => {
+    const chosen = (await preview(draft)).lines.filter(isChosen); // what is shown may lag behind the last key
+    const wrong = chosen.flatMap(({ number, errors }) => errors.map(({ field, message }) => ({ field: `line.${number}`, message: `${field} ${message}` })));
+    if (wrong.length) throw refusal(wrong);
+    for (const line of chosen) {
+      const job = { ...line.job, disabled };
+      await post('jobs', job, { headers: { 'If-None-Match': '*' } }).catch((fault) => {
+        reload();
+        throw refusal([{ field: `line.${line.number}`, message: `${fault.message} (${jobsInWords(created.current.length)} created before it)` }]);
+      });
+      created.current.push({ ...line, job });
+      tick([line], false);
+    }
+    if (created.current.length) onCreated(created.current);
+    else throw new Error('No line is chosen.');
+  };
+  const submit = (event) => {
+    event.preventDefault();
+    return save(create);
+  };
+
+  const lines = (!error && data?.lines) || [];
+  const readable = lines.filter((line) => line.job);
+  const chosen = readable.filter(isChosen);
+  return html`<form class="editor import" onSubmit=${submit} novalidate>
+    ${form.errors.length > 0 && html`<${Faults} errors=${form.errors} attempt=${form.attempt} onElsewhere=${() => undefined} />`}
+    ${error && !error.errors?.length && html`<${Failure} error=${error} />`}
+    <div class="halves">
+      <${Card} title="" className="source"><div class="fields"><${Field} form=${form} field=${{
+        path: 'text', label: 'Crontab', kind: 'lines', rows: 8, empty: '', placeholder: EXAMPLE, help: 'What crontab -l prints, /etc/crontab, or a file from /etc/cron.d.',
+      }} /></div><//>
+      <${Machine} form=${form} system=${draft.system ?? (form.faults('system').length ? null : data?.system ?? false)} />
+    </div>
+    ${!error && data?.lines.length === 0 && html`<p class="muted" role="status">This crontab has only comments and variables.</p>`}
+    ${readable.length > 0 && html`<${Lines} lines=${readable} unread=${lines.length - readable.length} names=${draft.names} isChosen=${isChosen} onTick=${tick} onName=${rename} />`}
+    <${Unread} lines=${lines.filter((line) => !line.job)} />
+    <${Differences} lines=${chosen} />
+    ${readable.length > 0 && html`<div class="row deciding">
+      <button type="submit" class="button primary" disabled=${!chosen.length}>Create ${jobsInWords(chosen.length)}</button>
+      <label class="check"><input type="checkbox" checked=${disabled} onChange=${(event) => setDisabled(event.target.checked)} />
+        Disabled until I have stopped them in cron</label>
+    </div>`}
+    <${Completions} names=${form.names} />
+  </form>`;
+}
+
+/** What cron knew from its machine. `system`: whether the lines name users; null if the user has to say. */
+function Machine({ form, system }) {
+  const question = form.faults('system').join('; ');
+  const users = { 'One user': false, 'The user in each line': true };
+  return html`<section class="card asked" aria-label="The crontab’s machine">
+    <${Where} form=${form} hint="Choose the machine that has this crontab." />
+    <div class="part">
+      <fieldset class="modes" tabindex="-1" data-path="system"><legend>Who runs the commands</legend>
+        ${Object.entries(users).map(([words, value]) => html`<label key=${words} class="mode"><input type="radio" name="system" checked=${system === value}
+          onChange=${() => form.change('system', value)} /><span>${words}</span></label>`)}</fieldset>
+      ${question && html`<p class="sentence tone-warn" role="alert">${question}.</p>`}
+    </div>
+    <div class="fields">
+      ${!system && html`<${Field} form=${form} field=${{
+        path: 'user', label: 'User', kind: 'text', empty: '', placeholder: 'the agent’s user', help: 'The crontab’s owner. Without one, jobs run in / as the agent’s user, which may be root.',
+      }} />`}
+      <${Field} form=${form} field=${{ path: 'timezone', label: 'Time zone', kind: 'zone', empty: '', help: 'That of the machine. CRON_TZ comes first.' }} />
+      <${Field} form=${form} field=${{ path: 'prefix', label: 'Names begin with', kind: 'text', empty: '' }} />
+      <${Field} form=${form} field=${{ path: 'owner', label: 'Owner of the jobs', kind: 'text', empty: '' }} />
+    </div>
+  </section>`;
+}
