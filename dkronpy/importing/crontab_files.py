@@ -62,12 +62,20 @@ def _is_account(word: str) -> bool:
     return True
 
 
+def _is_usual_program(word: str, _path: str) -> bool:
+    return bool(BUILTIN.fullmatch(word) or LAUNCHER.fullmatch(word))
+
+
+def _is_usual_account(word: str) -> bool:
+    return bool(_SERVICE.fullmatch(word))
+
+
+def _is_usual_file(name: str) -> bool:
+    return name in ("/", ".", "..")
+
+
 _HERE: Final = Surroundings(_is_program, _is_account, os.path.exists)
-ELSEWHERE: Final = Surroundings(
-    is_program=lambda word, _: bool(BUILTIN.fullmatch(word) or LAUNCHER.fullmatch(word)),
-    is_account=lambda word: bool(_SERVICE.fullmatch(word)),
-    has_file=lambda _: False,
-)
+ELSEWHERE: Final = Surroundings(_is_usual_program, _is_usual_account, _is_usual_file)
 """Any machine. It never looks at this one."""
 
 

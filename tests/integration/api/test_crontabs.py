@@ -128,3 +128,8 @@ async def test_many_options_of_dkron_record_are_read_at_once(api: TestClient) ->
 )
 async def test_rejects(api: TestClient, body: Any, field: str) -> None:
     await problem(await api.post(ROUTE, json=body), 400, field)
+
+
+async def test_warns_of_blanks_from_a_web_page(api: TestClient) -> None:
+    (line,) = await lines(api, "@daily /opt/a\xa0--all")
+    assert line["notes"][-1].endswith("write plain blanks")
