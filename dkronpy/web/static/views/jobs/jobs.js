@@ -1,5 +1,5 @@
 // The jobs, as one list or in folders. The server searches, filters, sorts and pages them.
-import { html, useState } from '../../lib.js';
+import { computed, html, useState } from '../../lib.js';
 import { may } from '../../core/access.js';
 import { overview } from '../../core/live.js';
 import { href, route } from '../../core/router.js';
@@ -11,11 +11,14 @@ import { JobFolders } from './folders.js';
 import { JobList } from './list.js';
 
 const FirstJob = lazy(() => import('../start/first-job.js'), 'FirstJob');
+const empty = computed(() => overview.value?.jobs.total === 0);
 
 export function Jobs() {
   const filters = filtersOf(route.value.query);
   const [shown, setShown] = useState(false);
-  if (overview.value?.jobs.total === 0) return html`<${Heading} title="Jobs">${may('edit') && html`<a class="button" href=${href(['new'])}><${Icon} name="plus" />New job</a>`}<//><${FirstJob} />`;
+  if (empty.value && !Object.keys(filters).length) {
+    return html`<${Heading} title="Jobs">${may('edit') && html`<a class="button" href=${href(['new'])}><${Icon} name="plus" />New job</a>`}<//><${FirstJob} />`;
+  }
   return html`
     <${Heading} title="Jobs">
       ${may('edit') && html`<a class="button" href=${href(['import'])}>Import a crontab</a>`}
