@@ -17,31 +17,32 @@ import { counted, isComing, listed, periodWords, roughly } from './words.js';
 
 const ROWS = 50;
 const CELL = 2; // px
-const KINDS = [['', 'By job'], ['node', 'By node'], ['group', 'By group']];
+const KINDS = [['node', 'By node'], ['group', 'By group']];
 const beat = computed(() => Math.floor(now.value / 15_000));
 const LEGEND = [['tl-bar good', 'Succeeded'], ['tl-bar good long', 'Longer than usual'], ['tl-bar bad', 'Failed'], ['tl-bar warn missed', 'Missed'], ['tl-bar quiet skipped', 'Skipped'],
   ['tl-bar busy', 'Running'], ['tl-bar coming', 'To come'], ['tl-bar coming many', 'Many']];
 
 export function Timeline() {
-  const { by = '', q = '', job = '', node = '', page: pageText } = route.value.query;
+  const { by: kind = '', q = '', job = '', node = '', page: pageText } = route.value.query;
+  const by = KINDS.some(([name]) => name === kind) ? kind : '';
   const page = Math.max(Number.parseInt(pageText, 10) || 1, 1);
   const [ruler, width] = useWidth();
   const { start, end } = shownPeriod();
   const axis = { from: iso(start), to: iso(end), cells: Math.min(Math.max(Math.round(width / CELL / 50) * 50, 50), 1000) };
   const filter = { ...axis, search: q, job: job.split(','), node };
-  const rows = useLoad(async (signal) => width && get('timeline', { ...filter, by, offset: (page - 1) * ROWS, limit: ROWS }, { signal }), [JSON.stringify(filter), by, page, width > 0]);
+  const rows = useLoad(async (signal) => (width ? get('timeline', { ...filter, by, offset: (page - 1) * ROWS, limit: ROWS }, { signal }) : null), [JSON.stringify(filter), by, page, width > 0]);
   const overlaps = useLoad((signal) => get('timeline/overlaps', { ...filter, cells: '' }, { signal }), [start, end, q, job, node]);
   useEvery(beat.value, rows.refresh);
   useEvery(Math.floor(beat.value / 4), overlaps.refresh);
   const [move, absence] = [useMove(axis), useAbsence()];
   const { data } = rows;
-  const scale = useMemo(() => scaleOf(data || axis, width || 1), [data?.from, data?.to, width]);
+  const scale = useMemo(() => scaleOf(data ?? axis, width || 1), [data?.from, data?.to, width]);
   const error = rows.error ?? overlaps.error;
   const saved = () => [rows, overlaps].forEach((each) => each.reload());
   return html`<${Heading} title="Timeline" aside=${html`<p class="muted small">${periodWords(start, end)}</p>`}><${PeriodButtons} /><//>
     <div class="filters">
       <${TextFilter} name="q" label="Search jobs" className="search" />
-      <${Choice} name="by" label="Rows" choices=${KINDS} />
+      <${Choice} name="by" label="Rows" choices=${[[by ? '' : kind, 'By job'], ...KINDS]} />
       ${job && html`<${Only} name="job" text=${listed(job.split(','))} />`}
       ${node && html`<${Only} name="node" text=${node} />`}
     </div>
@@ -50,8 +51,8 @@ export function Timeline() {
       ${overlaps.data ? html`<${OverlapList} answer=${overlaps.data} withNodes=${by === 'node'} />` : !error && html`<p class="muted">Looking for overlaps…</p>`}
       <section class="tl card" aria-label="Runs and fires">
         <div class="tl-axis" aria-hidden="true">${data?.by === 'job' && html`<b>usually</b>`}<div ref=${ruler}>${data && html`<${AxisLabels} scale=${scale} />`}</div></div>
-        ${data?.rows?.length > 0 && html`<${Rows} data=${data} scale=${scale} overlaps=${overlaps.data?.overlaps ?? []} move=${move.data} absence=${absence.data} />`}
-        ${data?.rows?.length === 0 && html`<${Empty}>${q || job || node || data.total ? 'Nothing matches.' : by === 'group' ? 'No job is in a concurrency group.' : 'There are no jobs yet.'}<//>`}
+        ${data?.rows.length > 0 && html`<${Rows} data=${data} scale=${scale} overlaps=${overlaps.data?.overlaps ?? []} move=${move.data} absence=${absence.data} />`}
+        ${data?.rows.length === 0 && html`<${Empty}>${q || job || node || data.total ? 'Nothing matches.' : by === 'group' ? 'No job is in a concurrency group.' : 'There are no jobs yet.'}<//>`}
         ${(data?.total > ROWS || page > 1) && html`<${Pager} page=${page} size=${ROWS} total=${data?.total ?? 0} onPage=${(other) => setQuery({ page: other })} />`}
       </section>
       <${Legend} by=${by} />
