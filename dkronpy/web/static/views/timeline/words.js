@@ -8,7 +8,7 @@ export const counted = (count, noun) => `${count.toLocaleString('en')} ${noun}${
 export const isComing = ({ state }) => state === 'coming' || state === 'possible';
 
 /** A usual length, without the seconds of a long one. */
-export const roughly = (seconds) => span(seconds < 120 ? seconds * 1000 : Math.round(seconds / 60) * 60_000);
+export const roughly = (seconds) => span(seconds < 60 ? seconds * 1000 : Math.round(seconds / 60) * 60_000);
 
 /** The time between two others, with the day only once. */
 export function periodWords(from, to) {
