@@ -67,7 +67,7 @@ def test_pages_say_what_such_a_job_runs(dashboard: Dashboard) -> None:
     config = {"last_number": 3, "words": "go", "aloud": True, "names": ["Ann", "Bob"], "timeout": "1m"}
     dashboard.job("counted", executor="count", executor_config=config, schedule="@manually", tags={"node": "a1"})
     dashboard.open("/jobs/counted")
-    browser.shows("count last_number=3 words=go aloud=true names=Ann Bob")
+    browser.shows("Executor count Options last_number=3 words=go aloud=true names=Ann Bob")
     browser.click("button", "Run now")
     browser.shows("Succeeded", "1 go", "3 go")
     browser.find("dt", "count")

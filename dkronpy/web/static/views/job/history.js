@@ -20,11 +20,10 @@ export function JobHistory({ job, beat }) {
   const days = useMemo(() => (data ? byDay(data, job.timezone) : null), [data, clock.value]);
   const points = useMemo(() => (data ? drawn(data, job.name) : null), [data]);
   if (error) return html`<${Failure} error=${error} />`;
-  if (!data || !Object.keys(days).length) return null;
+  if (!data || data.id.length < 2 || !Object.keys(days).length) return null;
   const chart = (title, series, median) => html`<div class="stack-small"><h3>${title}, median ${span(median)}</h3>
     <${Chart} times=${points.times} series=${series} addresses=${points.addresses} zone=${job.timezone} told="${title} of the last ${points.times.length} runs, median ${span(median)}" /></div>`;
-  const count = data.id.length;
-  return html`<${Card} title="History" aside="${data.more ? 'newest ' : ''}${count.toLocaleString('en')} ${count === 1 ? 'run' : 'runs'}"><div class="stack">
+  return html`<${Card} title="History" aside="${data.more ? 'newest ' : ''}${data.id.length.toLocaleString('en')} runs"><div class="stack">
     <${Calendar} job=${job.name} days=${days} zone=${job.timezone} />
     ${points.times.length > 1 && html`<div class=${points.median.late === null ? '' : 'halves'}>
       ${chart('Duration', points.took, points.median.took)}

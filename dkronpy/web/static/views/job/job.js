@@ -10,6 +10,7 @@ import { attempt, confirm } from '../../parts/dialog.js';
 import { Icon } from '../../parts/icons.js';
 import { endAfterAsking, turn } from '../../parts/job-actions.js';
 import { withLastResult } from '../../parts/jobs-table.js';
+import { lazy } from '../../parts/lazy.js';
 import { Menu } from '../../parts/menu.js';
 import { Bell } from '../../parts/notifications.js';
 import { Failure, Heading } from '../../parts/page.js';
@@ -19,11 +20,12 @@ import { JobStatus } from '../../parts/state.js';
 import { isTroubled, TroubleCard } from '../../parts/trouble.js';
 import { RunDialog } from './run-dialog.js';
 import { JobSummary } from './summary.js';
-import { JobRuns } from './runs.js';
-import { JobDefinition } from './definition.js';
-import { JobExplain } from './explain.js';
-import { JobChanges } from './changes.js';
 import { Compared } from './compared.js';
+
+const JobChanges = lazy(() => import('./changes.js'), 'JobChanges');
+const JobDefinition = lazy(() => import('./definition.js'), 'JobDefinition');
+const JobExplain = lazy(() => import('./explain.js'), 'JobExplain');
+const JobRuns = lazy(() => import('./runs.js'), 'JobRuns');
 
 const TABS = [
   { name: '', title: 'Overview', view: JobSummary },
