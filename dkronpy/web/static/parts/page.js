@@ -34,6 +34,12 @@ export function Empty({ children }) {
   return html`<p class="empty">${children}</p>`;
 }
 
+/** A text such as `by ann: the disk is full`. What follows the colon is somebody's own, and may run from right to left. */
+export function Remark({ text }) {
+  const [first, ...rest] = text.split(/(?<=: )/);
+  return html`${first}<bdi>${rest.join('')}</bdi>`;
+}
+
 /** A list of names and values. Entries without a value are left out. */
 export function Facts({ facts }) {
   const told = facts.filter(([, value]) => value !== null && value !== undefined && value !== '' && value !== false);

@@ -6,7 +6,7 @@ import { useLoad, useThrottled } from '../core/load.js';
 import { limitsOf, period } from '../core/period.js';
 import { href, route } from '../core/router.js';
 import { relative, show } from '../core/time.js';
-import { Card, Empty, Failure, Heading } from '../parts/page.js';
+import { Card, Empty, Failure, Heading, Remark } from '../parts/page.js';
 import { PeriodFilter } from '../parts/period.js';
 import { Choice, TextFilter } from '../parts/filters.js';
 
@@ -75,14 +75,8 @@ function Acts({ acts }) {
       <td class="short muted from" title=${act.from}>${act.from}</td>
       <td class="nowrap ${act.allowed ? '' : 'tone-bad'}">${ACTIONS[act.action] ?? act.action}${act.count > 1 && ` ${act.count} times`}</td>
       <td class="first nowrap"><${What} act=${act} /></td>
-      <td class="wide details muted path">${act.detail && html`<${Detail} text=${act.detail} />`}</td>
+      <td class="wide details muted path">${act.detail && html`<${Remark} text=${act.detail} />`}</td>
     </tr>`)}</tbody></table></div>`;
-}
-
-/** What follows a colon is often somebody's own text, which may run from right to left. */
-function Detail({ text }) {
-  const [first, ...rest] = text.split(/(?<=: )/);
-  return html`${first}<bdi>${rest}</bdi>`;
 }
 
 /** The object of an act. It is a link unless it is gone, or may never have existed. */
