@@ -16,7 +16,7 @@ export function lazy(load, name) {
     const [error, setError] = useState(null);
     const lost = connection.value === 'lost';
     useEffect(() => {
-      if (found) return;
+      if (component) return; // not `found`: an earlier instance may have set that since this one was drawn
       load().then((module) => {
         found = module[name];
         setComponent(() => found);

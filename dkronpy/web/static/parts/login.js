@@ -66,7 +66,7 @@ function TokenForm({ help }) {
       setFault(error.message);
     }
   };
-  return html`<form class="stack" onSubmit=${submit}>
+  return html`<form class="stack" onSubmit=${submit} onInput=${() => setFault('')}>
       <div>
         <label for="token">Token</label>
         <input id="token" class="input" type="password" autocomplete="current-password" autofocus value=${text}

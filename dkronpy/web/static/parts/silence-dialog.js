@@ -26,7 +26,7 @@ export function RequestDialog({ title, action, send, onClose, children }) {
     return send().catch((error) => setFault(error.message));
   };
   return html`<${Dialog} title=${title} onClose=${onClose}>
-    <form class="stack" onSubmit=${submit}>
+    <form class="stack" onSubmit=${submit} onInput=${() => setFault('')}>
       ${children}
       ${fault && html`<div class="error-box" role="alert">${fault}</div>`}
       <div class="actions"><button type="button" class="button" onClick=${onClose}>Cancel</button>

@@ -9,6 +9,7 @@ import { dayKey, now, show } from '../core/time.js';
 import { attempt, confirm } from './dialog.js';
 import { HandOverDialog, take } from './hand-over.js';
 import { Icon } from './icons.js';
+import { Remark } from './page.js';
 import { askToSilence, openDialog } from './silence-dialog.js';
 
 // ---- In words
@@ -46,7 +47,7 @@ export const whoHas = (silence) => `${kindOf(silence)} ${byWhom(silence, silence
 /** Marks a row that is silenced, or says who has taken it. With the `silence` itself, it also says why. */
 export function Silenced({ silence, takenBy }) {
   const words = silence ? whoHas(silence) : takenBy ? `Taken by ${takenBy}` : 'Silenced';
-  return html`<span class="silenced small"><${Icon} name=${takenBy || silence?.taken ? 'person' : 'bell-off'} /><span>${words}</span></span>`;
+  return html`<span class="silenced small"><${Icon} name=${takenBy || silence?.taken ? 'person' : 'bell-off'} /><span><${Remark} text=${words} /></span></span>`;
 }
 
 // ---- Buttons
@@ -118,7 +119,7 @@ export function SilenceRow({ silence, trouble }) {
   return html`<li class="silence">
     <span class="state tone-quiet"><${Icon} name=${iconOf(silence)} />${kindOf(silence)}</span>
     <span class="what">${alone ? html`<a href=${href(['jobs', job])}>${scopeOf(silence)}</a>` : scopeOf(silence)}
-      <span class="cause">${byWhom(silence)}</span></span>
+      <span class="cause"><${Remark} text=${byWhom(silence)} /></span></span>
     <span class="since">${lasting(silence)}${silence.windows.map(({ schedule, duration }) => schedule && html`<br /><code>${schedule}</code> for ${duration}`)}</span>
     ${mayEnd && html`<span class="buttons">${silence.taken && html`<${PassButton} silence=${silence} trouble=${trouble} />`}<${EndButton} silence=${silence} /></span>`}
   </li>`;

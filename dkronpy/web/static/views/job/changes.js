@@ -20,7 +20,7 @@ export function JobChanges({ job, name = job.name, missing, allows }) {
     <p class="small"><a href=${href(['activity'], { name, kind: 'run' })}>Who ran it, and who ended its runs</a></p>
     ${data.map((one, index) => html`<${Card} key=${one.at} title="${one.action[0].toUpperCase()}${one.action.slice(1)} by ${one.by}" aside="${show(one.at, 'full', zone)}, ${relative(one.at)}">
       <div class="stack">
-        ${Object.keys(one.changes).length > 0 && html`<${Difference} changes=${one.changes} />`}
+        ${one.action === 'changed' && (Object.keys(one.changes).length ? html`<${Difference} changes=${one.changes} />` : html`<p class="muted">The definition stayed the same.</p>`)}
         ${one.job && html`<div class="row version">
           <details><summary>Whole definition</summary><pre tabindex="0">${JSON.stringify(one.job, null, 2)}</pre></details>
           ${allows('edit') && index > 0 && html`<button type="button" class="button" onClick=${() => choose(one)}>Bring back this version…</button>`}

@@ -53,7 +53,7 @@ function Question({ job, at, zone }) {
     const moment = momentOf(`${chosen}T${parts[1].padStart(2, '0')}:${parts[2]}:${parts[3] ?? '00'}`, zone);
     go(['jobs', job], { tab: 'explain', at: new Date(moment).toISOString().replace('.000', '') });
   };
-  return html`<form class="filters" onSubmit=${ask} noValidate>
+  return html`<form class="filters" onSubmit=${ask} onInput=${() => setFault('')} noValidate>
     <label class="check">Day
       <input id="explain-day" name="day" class="input when" type="date" max="9999-12-31" defaultValue=${day} /></label>
     <label class="check">Time

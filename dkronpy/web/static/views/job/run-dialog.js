@@ -17,6 +17,11 @@ export function RunDialog({ job, onClose, onDone }) {
   const named = job.parameters.flatMap(({ name }) => [`parameters.${name}`, `env.${name}`]);
   const claimed = new Set([...said('at'), ...said(...named), ...said('env')]);
   const rest = errors.filter((one) => !claimed.has(one));
+  const forget = ({ target: { id } }) => { // the errors of the field that has changed, and those without a field
+    const name = id.replace('run-parameter-', '');
+    const own = { 'run-at': ['at'], 'run-env': ['env'] }[id] ?? [`parameters.${name}`, `env.${name}`];
+    setErrors(errors.filter((one) => claimed.has(one) && !said(...own).includes(one)));
+  };
   const submit = async (event) => {
     event.preventDefault();
     const env = {};
@@ -41,7 +46,7 @@ export function RunDialog({ job, onClose, onDone }) {
     return showRun(job.name, asked, answer);
   };
   return html`<${Dialog} title="Run ${job.name}" onClose=${onClose}>
-    <form class="stack" onSubmit=${submit}>
+    <form class="stack" onSubmit=${submit} onInput=${forget}>
       ${rest.length > 0 && html`<div class="error-box" role="alert">${rest.map(({ field, message }) => `${field} ${message}`.trim()).join('; ')}</div>`}
       ${job.parameters.map((parameter) => html`<${Parameter} key=${parameter.name} parameter=${parameter} value=${given[parameter.name]}
         faults=${said(`parameters.${parameter.name}`, `env.${parameter.name}`)} onValue=${(value) => setGiven((old) => changed(old, parameter.name, value))} />`)}
