@@ -1,4 +1,5 @@
 // What every component needs, from one module.
+import './core/old-trees.js';
 import { once } from './core/once.js';
 import htm from './vendor/htm.js';
 import { h } from './vendor/preact.js';

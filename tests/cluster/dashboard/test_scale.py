@@ -36,12 +36,23 @@ const [seconds, done] = arguments;
 (async () => {
   const { overview } = await import(new URL('core/live.js', document.querySelector('script[type=module]').src));
   for (let second = 0; second < seconds; second++) {
-    overview.value = structuredClone(overview.value);
+    overview.value = JSON.parse(JSON.stringify(overview.value));
     await new Promise((wake) => setTimeout(wake));
   }
 })().then(done);
 """
 """Draws the overview as often as the server's events do in so many seconds."""
+TAKING_TURNS = """
+const parse = JSON.parse;
+let turn = 0;
+JSON.parse = (...all) => {
+  const data = parse(...all);
+  const alarm = (name, index) => ({ name, text: name, node: `n${(turn + index) >> 1}`, since: 0 });
+  if (data?.alarms && ++turn) data.alarms = ['one', 'other'].map(alarm);
+  return data;
+};
+"""
+"""Gives the overview two rows that change in turn. Each is skipped while the other is drawn, which links the trees."""
 SLOW_RESPONSES = """
 const quick = fetch;
 window.fetch = (...request) => new Promise((wake) => setTimeout(wake, 500)).then(() => quick(...request));
@@ -133,7 +144,9 @@ def test_an_overview_that_is_left_open_needs_no_more_memory(
     large: str, browser: Browser, record_property: Record
 ) -> None:
     browser.open("about:blank")
+    script = browser.command("Page.addScriptToEvaluateOnNewDocument", {"source": TAKING_TURNS})
     browser.open(f"{large}/ui/#/")
+    browser.command("Page.removeScriptToEvaluateOnNewDocument", script)
     browser.shows("Running now", "Next fires", "succeeded")
     browser.driver.execute_async_script(PASS_SECONDS, 100)  # the browser compiles the code that it runs often
     before, nodes_before = memory_at_rest(browser)
