@@ -348,6 +348,12 @@ paths:
       parameters:
         - {name: since, in: query, description: "Earliest group, as a time. Default: 24 hours before `until`.", schema: {type: string, format: date-time}}
         - {name: until, in: query, description: "Latest group, as a time. Default: the end of this minute.", schema: {type: string, format: date-time}}
+        - name: worst_first
+          in: query
+          description: >-
+            Begin `broken` with the worst job. The first difference decides: it is urgent; nobody has taken or silenced it; it fails or
+            doesn't run, and is not just late or slow; it blocks more jobs; it has been broken for longer.
+          schema: {type: boolean, default: false}
       responses:
         "200":
           description: The period.
@@ -6897,8 +6903,7 @@ components:
         secret, view]
     Outage:
       type: object
-      description: 'A job that does not work. Lists of them begin with the worst. The first difference decides: it is urgent; nobody has
-        taken or silenced it; it fails or doesn''t run, and is not just late or slow; it blocks more jobs; it has been broken for longer.'
+      description: A job that does not work.
       required: [job, problem, since, count, node, detail, silence, flapping, urgent, blocks]
       properties:
         job: {type: string}
@@ -6986,7 +6991,7 @@ components:
         outages:
           type: array
           items: {$ref: '#/components/schemas/Outage'}
-          description: Up to 20 jobs that don't work, the worst first.
+          description: Up to 20 jobs that don't work, the latest outage first.
         silences:
           type: array
           items: {$ref: '#/components/schemas/Silence'}
@@ -7050,8 +7055,8 @@ components:
         broken:
           type: array
           items: {$ref: '#/components/schemas/BrokenJob'}
-          description: Up to 50 of these jobs, the worst first. `run` is the newest run with the problem. It is left out if the history
-            no longer has it.
+          description: Up to 50 of these jobs, the gravest and latest problems first, unless `worst_first` is set. `run` is the newest run
+            with the problem. It is left out if the history no longer has it.
         recovered:
           type: array
           items: {$ref: '#/components/schemas/RecoveredJob'}

@@ -1,11 +1,11 @@
-"""The jobs that don't work, the worst first."""
+"""The jobs that don't work, and the orders in which they are listed."""
 
 from __future__ import annotations
 
 import heapq
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
-from typing import Final
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -17,7 +17,7 @@ from dkronpy.api.silences import SilenceShape, silence_shape
 from dkronpy.catalog.chains import blockers, jobs_below
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.mirror import Change
-from dkronpy.model.notification import Problem, Urgency
+from dkronpy.model.notification import Outage, Problem, Urgency
 from dkronpy.model.times import rfc3339
 
 _GRAVITY: Final = {Problem.FAILED: 0, Problem.MISSED: 0, Problem.LATE: 1, Problem.LONG: 1, Problem.UNUSUAL: 2}
@@ -27,10 +27,7 @@ _CHAINS_AT_ONCE: Final = 50
 
 
 class OutageShape(msgspec.Struct, frozen=True, gc=False):
-    """A job that does not work.
-
-    Lists of them begin with the worst. The first difference decides: it is urgent; nobody has taken or silenced it; it
-    fails or doesn't run, and is not just late or slow; it blocks more jobs; it has been broken for longer."""
+    """A job that does not work."""
 
     job: str
     problem: JobProblem
@@ -50,6 +47,31 @@ class OutageShape(msgspec.Struct, frozen=True, gc=False):
     """How many jobs can't run because of it."""
 
 
+class _Broken(NamedTuple):
+    job: str
+    outage: Outage
+    silence: str
+    flapping: bool
+    urgent: bool
+    blocks: int
+
+
+Order = Callable[[_Broken], tuple[int | str, ...]]
+"""A key to sort broken jobs by."""
+
+
+def latest(one: _Broken) -> tuple[int | str, ...]:
+    return -one.outage.since, one.job
+
+
+def gravest(one: _Broken) -> tuple[int | str, ...]:
+    return _GRAVITY[one.outage.problem], *latest(one)
+
+
+def worst(one: _Broken) -> tuple[int | str, ...]:
+    return not one.urgent, one.silence != "", _GRAVITY[one.outage.problem], -one.blocks, one.outage.since, one.job
+
+
 class Outages:
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -59,21 +81,21 @@ class Outages:
         """Increases whenever `_blocked` is dropped."""
         self._mirror.subscribe(self._changed)
 
-    async def worst(self, visibility: Visibility, most: int, until: int = NEVER) -> tuple[int, list[OutageShape]]:
-        """Return how many of the outages that somebody may see began up to `until` (ns), and the worst of them."""
+    async def first(
+        self, order: Order, visibility: Visibility, most: int, until: int = NEVER
+    ) -> tuple[int, list[OutageShape]]:
+        """Return how many of the outages that somebody may see began up to `until` (ns), and the first of them."""
         blocked, silences, jobs = await self._blocked_jobs(), self._context.job_json.silences(), visibility.jobs
         now, stored_silences = self._context.services.now(), dict(self._mirror.silences)
-        ranked = []
+        broken: list[_Broken] = []
         async for name in unhurried(list(visibility.outages)):
             state = state_of(self._mirror, name)
             if name not in jobs or (outage := state.outage) is None or outage.ended or outage.since > until:
                 continue
             urgent = jobs[name].value.notify.level is Urgency.URGENT
-            silence = silences.of(name, state)
             blocks = sum(map(visibility.sees, blocked.get(name, ())))
-            rank = (not urgent, silence != "", _GRAVITY[outage.problem], -blocks, outage.since, name)
-            ranked.append((rank, name, outage, silence, state.flaps, urgent, blocks))
-        return len(ranked), [
+            broken.append(_Broken(name, outage, silences.of(name, state), state.flaps, urgent, blocks))
+        return len(broken), [
             OutageShape(
                 job=name,
                 problem=outage.problem,
@@ -86,7 +108,7 @@ class Outages:
                 urgent=urgent,
                 blocks=blocks,
             )
-            for _, name, outage, id, flapping, urgent, blocks in heapq.nsmallest(most, ranked)
+            for name, outage, id, flapping, urgent, blocks in heapq.nsmallest(most, broken, key=order)
         ]
 
     async def _blocked_jobs(self) -> Mapping[str, list[str]]:

@@ -16,7 +16,7 @@ from dkronpy.api.answers import answer
 from dkronpy.api.context import Context
 from dkronpy.api.last_day import LastDay, Minute
 from dkronpy.api.monitoring import HistoryCheck
-from dkronpy.api.outages import Outages, OutageShape
+from dkronpy.api.outages import Outages, OutageShape, latest
 from dkronpy.api.schedules import NextFires
 from dkronpy.api.shapes import (
     Availability,
@@ -172,7 +172,7 @@ class OverviewShape(msgspec.Struct, frozen=True):
     jobs: JobCountsShape
     in_flight: InFlightCountsShape
     outages: list[OutageShape]
-    """Up to 20 jobs that don't work, the worst first."""
+    """Up to 20 jobs that don't work, the latest outage first."""
     silences: list[SilenceShape]
     """Those that are not over, the oldest first."""
     runs: list[RunInShortShape]
@@ -239,7 +239,7 @@ class OverviewRoutes:
         for task in (reading, finding, checking):
             if task.done():
                 await task  # raises the task's exception, if any
-        _, outages = await self._outages.worst(visibility, SHOWN_OUTAGES)
+        _, outages = await self._outages.first(latest, visibility, SHOWN_OUTAGES)
         complete = reading.done() and next_fires.known
         now = self._services.now()
         cluster, mirror = self._services.cluster, self._mirror

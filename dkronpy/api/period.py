@@ -19,10 +19,10 @@ from dkronpy.api.answers import answer, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.executions import last_lines
 from dkronpy.api.last_day import MINUTES, LastDay
-from dkronpy.api.outages import Outages, OutageShape
+from dkronpy.api.outages import Order, Outages, OutageShape, gravest, worst
 from dkronpy.api.overview import RunInShortShape, run_shape
 from dkronpy.api.period_counts import RESULTS, BucketsShape, Period, PeriodCounter
-from dkronpy.api.requests import time
+from dkronpy.api.requests import switch, time
 from dkronpy.api.shapes import Timestamp, time_or_null
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.mirror import Change
@@ -101,12 +101,12 @@ class Troubles:
         self._reader = context.executions
         self._outages = Outages(context)
 
-    async def broken(self, period: Period, visibility: Visibility) -> tuple[int, list[BrokenJobShape]]:
-        """Return how many of the outages that last began before the end of the period, and the worst of them."""
-        count, worst = await self._outages.worst(visibility, SHOWN, period.until)
+    async def broken(self, period: Period, order: Order, visibility: Visibility) -> tuple[int, list[BrokenJobShape]]:
+        """Return how many of the outages that last began before the end of the period, and the first of them."""
+        count, first = await self._outages.first(order, visibility, SHOWN, period.until)
         shown = [  # they may have changed in the meantime
             (shape, stored.value, outage)
-            for shape in worst
+            for shape in first
             if (stored := visibility.jobs.get(shape.job)) and (outage := state_of(self._mirror, shape.job).outage)
         ]
         runs = await self._runs((job.name, outage) for _, job, outage in shown)
@@ -260,8 +260,8 @@ class PeriodShape(msgspec.Struct, frozen=True):
     broken_count: int
     """How many jobs broke before the end of the period and still don't work."""
     broken: list[BrokenJobShape]
-    """Up to 50 of these jobs, the worst first. `run` is the newest run with the problem. It is
-    left out if the history no longer has it."""
+    """Up to 50 of these jobs, the gravest and latest problems first, unless `worst_first` is set. `run` is the newest
+    run with the problem. It is left out if the history no longer has it."""
     recovered: list[RecoveredJobShape]
     """Up to 50 jobs that failed in the period and are not broken now, the latest failures first."""
 
@@ -272,7 +272,7 @@ class PeriodRoutes:
         self._now = context.services.now
         self._counter = PeriodCounter(context.services.mirror, context.services.history, context.executions, last_days)
         self._troubles = Troubles(context)
-        self._answers: dict[tuple[Period, Visibility | None], tuple[float, asyncio.Task[PeriodShape]]] = {}
+        self._answers: dict[tuple[Period, Order, Visibility | None], tuple[float, asyncio.Task[PeriodShape]]] = {}
         """The latest answers, and until when (loop time) they are good. All who see everything share one, under
         None."""
         context.services.mirror.subscribe(self._changed)
@@ -288,18 +288,19 @@ class PeriodRoutes:
     @needs(Need.VIEW)
     async def get(self, request: web.Request) -> web.Response:
         period, visibility = self._period(request), self._context.visibility(request)
-        wanted = period, None if visibility.unlimited and visibility.all_output else visibility
+        order = worst if switch(request, "worst_first") else gravest
+        wanted = period, order, None if visibility.unlimited and visibility.all_output else visibility
         now = asyncio.get_running_loop().time()
         self._answers = {asked: kept for asked, kept in self._answers.items() if kept[0] > now}
         if wanted not in self._answers:
-            self._answers[wanted] = now + SHARED, asyncio.create_task(self._look(period, visibility))
+            self._answers[wanted] = now + SHARED, asyncio.create_task(self._look(period, order, visibility))
         shared = await asyncio.shield(self._answers[wanted][1])
         broken = [replace(one, may_run=visibility.allows(Need.RUN, one.job)) for one in shared.broken]
         return answer(request, replace(shared, broken=broken))
 
-    async def _look(self, period: Period, visibility: Visibility) -> PeriodShape:
+    async def _look(self, period: Period, order: Order, visibility: Visibility) -> PeriodShape:
         buckets, delays_known = await self._counter.count(period, visibility)
-        broken_count, broken = await self._troubles.broken(period, visibility)
+        broken_count, broken = await self._troubles.broken(period, order, visibility)
         recovered, failures_known = await self._troubles.recovered(period, visibility)
         return PeriodShape(
             complete=delays_known and failures_known,

@@ -73,7 +73,7 @@ def test_solved_errors_go(dashboard: Dashboard, make_agent: Callable[..., Agent]
     browser.click("button", "New group")
     browser.fill("#group-name", "no good!")
     browser.click("dialog button", "Save")
-    browser.find(".toast.bad")
+    browser.find("dialog .toast.bad")
     browser.fill("#group-name", "good")
     browser.click("dialog button", "Save")
     browser.find(".toast", "Saved good.")

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.api import overview, period
+from dkronpy.api import period
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import encode
 from dkronpy.model.notification import Alarm, Outage, Problem
@@ -33,14 +33,16 @@ async def test_the_worst_come_first(node: ApiNode, api: TestClient, monkeypatch:
     for name, parent in {"a": "blocks-two", "b": "a", "c": "blocks-one", "d": "late"}.items():
         await create(api, name, parent_job=parent)
     await api.post("/v1/jobs/taken/acknowledgement")
-    broken = (await read(api, "/v1/period"))["broken"]
+    latest = (await read(api, "/v1/overview"))["outages"]
+    assert [one["job"] for one in latest] == sorted(hours, key=hours.__getitem__)
+    broken = (await read(api, "/v1/period?worst_first=true"))["broken"]
     assert [one["job"] for one in broken] == [*hours]
     assert [one["blocks"] for one in broken] == [0, 2, 1, 0, 0, 0, 0]
 
     async def kept() -> list[str]:
-        return [one["job"] for one in (await read(api, "/v1/overview"))["outages"]]
+        return [one["job"] for one in (await read(api, "/v1/period?worst_first=true"))["broken"]]
 
-    monkeypatch.setattr(overview, "SHOWN_OUTAGES", 3)
+    monkeypatch.setattr(period, "SHOWN", 3)
     assert await kept() == ["urgent", "blocks-two", "blocks-one"]
     await api.delete("/v1/jobs/c")
     assert await kept() == ["urgent", "blocks-two", "old"]

@@ -106,9 +106,9 @@ async def test_broken_and_recovered_jobs_with_their_last_lines(node: ApiNode, ap
 
     found = await look(api)
     assert [(one["job"], one["problem"], one["last_line"]) for one in found["broken"]] == [
-        ("broken", "failed", "broken refused"), ("never", "missed", ""), ("late", "late", "")
+        ("never", "missed", ""), ("broken", "failed", "broken refused"), ("late", "late", "")
     ]  # fmt: skip
-    assert [one["run"]["state"] for one in found["broken"] if "run" in one] == ["failed", "skipped"]
+    assert [one["run"]["state"] for one in found["broken"] if "run" in one] == ["skipped", "failed"]
     assert found["broken_count"] == 3
     assert [(one["job"], one["recovered"], one["last_line"]) for one in found["recovered"]] == [
         ("worked", rfc3339(NOW - 2 * HOUR), "worked refused"),

@@ -64,6 +64,9 @@ export function href(path, query = {}) {
   return `#/${path.map(encodeURIComponent).join('/')}${text ? `?${text}` : ''}`;
 }
 
+/** The whole address of a view, to send to somebody. */
+export const linkTo = (path, query) => new URL(href(path, query), location.href).href;
+
 export function go(path, query) {
   location.hash = href(path, query);
 }

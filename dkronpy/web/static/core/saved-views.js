@@ -3,7 +3,7 @@ import { computed, effect, signal } from '../lib.js';
 import { may } from './access.js';
 import { ask, get } from './api.js';
 import { connection } from './live.js';
-import { href, route } from './router.js';
+import { href, linkTo, route } from './router.js';
 import { visible } from './visible.js';
 
 const PREFIX = 'dkronpy.view.';
@@ -26,7 +26,7 @@ export const savedViews = computed(() => [...own.value, ...everybodys.value].sor
 export const here = computed(() => href(route.value.path, route.value.query));
 
 /** The link to the view that is open. */
-export const linkHere = () => new URL(here.value, location.href).href;
+export const linkHere = () => linkTo(route.value.path, route.value.query);
 
 export function loadShared() {
   return get('views').then((views) => {

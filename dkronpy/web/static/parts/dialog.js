@@ -1,4 +1,4 @@
-// Confirmation dialogs and notifications.
+// Dialogs and notifications.
 import { effect, html, signal, useLayoutEffect, useRef } from '../lib.js';
 import { UNREACHABLE } from '../core/api.js';
 import { connection } from '../core/live.js';
@@ -41,9 +41,13 @@ effect(() => {
 
 const close = (id) => (toasts.value = toasts.value.filter((one) => one.id !== id));
 
-export function Toasts() {
+const dialogs = signal(0);
+
+/** While a dialog is open, it shows them: the rest of the page lies behind it, and takes no clicks. */
+export function Toasts({ inDialog = false }) {
+  const shown = inDialog || !dialogs.value ? toasts.value : [];
   return html`<div class="toasts" role="status" aria-live="polite">
-    ${toasts.value.map(({ id, text, bad }) => html`<div key=${id} class="toast ${bad ? 'bad' : ''}">
+    ${shown.map(({ id, text, bad }) => html`<div key=${id} class="toast ${bad ? 'bad' : ''}">
       <span class="grow">${text}</span>
       <button type="button" aria-label="Close" onClick=${() => close(id)}><${Icon} name="cross" /></button>
     </div>`)}
@@ -56,13 +60,29 @@ export function Dialog({ title, onClose, children }) {
   useLayoutEffect(() => {
     const dialog = element.current;
     dialog.showModal();
-    return () => dialog.close(); // restores the focus
+    dialogs.value += 1;
+    return () => {
+      dialog.close(); // restores the focus
+      dialogs.value -= 1;
+    };
   }, []);
   const closed = (event) => event.target.isConnected && onClose(); // once it is removed, `onClose` would act on the next view
   return html`<dialog ref=${element} aria-label=${title} onClose=${closed}
       onClick=${(event) => event.target === element.current && onClose()}>
     <div class="stack"><h2>${title}</h2>${children}</div>
+    <${Toasts} inDialog />
   </dialog>`;
+}
+
+const opened = signal(null);
+
+/** Open a dialog with these properties. It stays open if the row with its button disappears. */
+export const openDialog = (component, props) => (opened.value = { component, props });
+
+export function OpenedDialog() {
+  const shown = opened.value;
+  const close = () => opened.value === shown && (opened.value = null); // the next dialog may have opened
+  return shown && html`<${shown.component} ...${shown.props} onClose=${close} />`;
 }
 
 const question = signal(null);

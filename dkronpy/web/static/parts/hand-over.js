@@ -3,18 +3,15 @@ import { html, useState } from '../lib.js';
 import { jobPath, post } from '../core/api.js';
 import { overview } from '../core/live.js';
 import { givenName, myName } from '../core/person.js';
-import { href } from '../core/router.js';
+import { linkTo } from '../core/router.js';
 import { Copy } from './copy.js';
-import { attempt, Dialog, toast } from './dialog.js';
-import { Lengths, NameField, openDialog, RequestDialog } from './silence-dialog.js';
+import { attempt, Dialog, openDialog, toast } from './dialog.js';
+import { Lengths, NameField, RequestDialog } from './silence-dialog.js';
 
 const LENGTHS = { '4h': '4 hours', '1d': '1 day', '3d': '3 days' };
 
 const acknowledge = (job, body = {}) => post(jobPath(job, 'acknowledgement'), { name: givenName.value, ...body });
 const youHave = (job) => `You have taken ${job}. Reminders stop.`;
-
-/** The whole address of a view, to send to somebody. */
-export const linkTo = (path, query) => new URL(href(path, query), location.href).href;
 
 /** Take a job's failure, also from somebody else. Somebody without a name is asked for it first. */
 export function take(job) {

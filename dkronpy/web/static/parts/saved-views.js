@@ -1,9 +1,9 @@
 // The saved views in the menu, and the button that saves or shares the one that is open.
 import { html } from '../lib.js';
 import { here, savedViews } from '../core/saved-views.js';
+import { openDialog } from './dialog.js';
 import { Icon } from './icons.js';
 import { lazy } from './lazy.js';
-import { openDialog } from './silence-dialog.js';
 
 const SaveDialog = lazy(() => import('../views/search/save.js'), 'SaveDialog');
 

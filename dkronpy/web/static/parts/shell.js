@@ -10,15 +10,14 @@ import { clock, theme } from '../core/prefs.js';
 import { href, route } from '../core/router.js';
 import { locked, token, who } from '../core/session.js';
 import { show } from '../core/time.js';
-import { attempt, Question, Toasts } from './dialog.js';
+import { attempt, OpenedDialog, Question, Toasts } from './dialog.js';
 import { Icon } from './icons.js';
 import { Keys } from './keys.js';
 import { Login, NoRole, SignOut } from './login.js';
 import { Heading, Logo } from './page.js';
 import { SavedViews } from './saved-views.js';
 import { Search, SearchButton } from './search.js';
-import { SilenceQuestion } from './silence-dialog.js';
-import { VIEWS, viewOf } from '../views/index.js';
+import { entryOf, viewOf, VIEWS } from '../views/index.js';
 
 const PATIENCE = 200; // ms of waiting that need no sign
 
@@ -52,7 +51,7 @@ export function Shell() {
     </main>
     <${Loading} />
     <${Question} />
-    <${SilenceQuestion} />
+    <${OpenedDialog} />
     <${Keys} />
     <${Search} />
     <${Toasts} />
@@ -72,7 +71,7 @@ function usable(name) {
 
 function Side() {
   const state = overview.value;
-  const current = route.value.path[0] ?? 'overview';
+  const current = entryOf(route.value.path);
   const running = connection.value === 'lost' ? 0 : state?.in_flight.running;
   return html`<header class="side">
     <a class="brand" href=${href([])}><${Logo} />dkronpy</a>

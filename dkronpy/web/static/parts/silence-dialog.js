@@ -1,21 +1,10 @@
 // The dialog that silences jobs, a node or a channel by name, and what it shares with those that take a failure.
-import { html, signal, useState } from '../lib.js';
+import { html, useState } from '../lib.js';
 import { post } from '../core/api.js';
 import { givenName, isSignedIn } from '../core/person.js';
-import { Dialog, toast } from './dialog.js';
+import { Dialog, openDialog, toast } from './dialog.js';
 
 // ---- Shared parts
-
-const asked = signal(null);
-
-/** Open a dialog with these properties. It stays open if the row with its button disappears. */
-export const openDialog = (component, props) => (asked.value = { component, props });
-
-export function SilenceQuestion() {
-  const shown = asked.value;
-  const close = () => asked.value === shown && (asked.value = null); // the next dialog may have opened
-  return shown && html`<${shown.component} ...${shown.props} onClose=${close} />`;
-}
 
 /** A form in a dialog. It shows the error if `send` fails. */
 export function RequestDialog({ title, action, send, onClose, children }) {

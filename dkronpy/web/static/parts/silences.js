@@ -6,11 +6,11 @@ import { overview } from '../core/live.js';
 import { myName } from '../core/person.js';
 import { href } from '../core/router.js';
 import { dayKey, now, show } from '../core/time.js';
-import { attempt, confirm } from './dialog.js';
+import { attempt, confirm, openDialog } from './dialog.js';
 import { HandOverDialog, take } from './hand-over.js';
 import { Icon } from './icons.js';
 import { Remark } from './page.js';
-import { askToSilence, openDialog } from './silence-dialog.js';
+import { askToSilence } from './silence-dialog.js';
 
 // ---- In words
 

@@ -54,6 +54,13 @@ export const VIEWS = [
   { name: 'access', title: 'Access', icon: 'key' },
 ];
 
+const FORMS = {
+  new: 'jobs', edit: 'jobs', import: 'jobs', channel: 'notifications', silence: 'notifications', maintenance: 'notifications', calendar: 'calendars', role: 'access',
+};
+
+/** The name of the entry that a path belongs to. */
+export const entryOf = ([first = 'overview']) => FORMS[first] ?? first;
+
 /**
  * {component, props, key, need} of the view at this path and query. A new `key` creates the view again. `need`: what the user
  * must be allowed to do, see core/access.js.

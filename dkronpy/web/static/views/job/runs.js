@@ -18,8 +18,9 @@ export function JobRuns({ job, beat, allows }) {
   const { status = '', late = '' } = route.value.query;
   const [asking, setAsking] = useState(false);
   const scheduled = (job.schedule || job.schedules.length) && startsHere(job);
-  return html`<div class="filters"><${PeriodFilter} /><${StateFilter} /><${DelayFilter} /><span class="grow"></span><${PickTwo} />
-      ${allows('run') && scheduled && html`<button type="button" class="button" onClick=${() => setAsking(true)}>Backfill…</button>`}</div>
+  return html`<div class="filters"><${PeriodFilter} /><${StateFilter} /><${DelayFilter} /><span class="grow"></span>
+      <div class="row"><${PickTwo} />
+        ${allows('run') && scheduled && html`<button type="button" class="button" onClick=${() => setAsking(true)}>Backfill…</button>`}</div></div>
     <${Backfill} job=${job} beat=${beat} mayRun=${allows('run')} />
     <${PickHint} zone=${job.timezone} />
     <${RunPages} path=${jobPath(job.name, 'executions')} query=${{ skipped: true, status, late, time: period() }} beat=${beat} zone=${job.timezone} />

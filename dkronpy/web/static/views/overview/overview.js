@@ -57,7 +57,7 @@ export function Overview() {
 /** What happened in the period. It is asked for once the state is shown, and follows its changes. */
 function useReport(state, time) {
   const silences = state?.silences.map(({ id }) => id).join(); // these change the rows at once
-  const loading = useLoad((signal) => (state ? get('period', limitsOf(time), { signal }) : Promise.resolve(null)), [time, silences]);
+  const loading = useLoad((signal) => (state ? get('period', { ...limitsOf(time), worst_first: true }, { signal }) : Promise.resolve(null)), [time, silences]);
   const soon = useThrottled(loading.reload, EVERY);
   useEvents([], [], (name) => name === 'overview' && soon());
   useEffect(() => {

@@ -3,7 +3,7 @@ import { html, useMemo } from '../../lib.js';
 import { align, withoutNoise } from '../../core/alignment.js';
 import { ask, jobPath } from '../../core/api.js';
 import { route, setQuery } from '../../core/router.js';
-import { pieces, PLAIN } from '../../output/ansi.js';
+import { plainText } from '../../output/ansi.js';
 import { isOpen } from '../../parts/state.js';
 import { AlignedLines, countLines, exactly } from '../../parts/text-difference.js';
 
@@ -11,7 +11,6 @@ const BYTES = 512 * 1024; // of the end of each output
 const LINES = 10_000;
 
 const linesOf = (text) => (text ? text.replace(/\n$/, '').split('\n') : []);
-const plain = (line) => pieces(line, PLAIN).pieces.map(({ text }) => text).join('');
 
 /** {lines, gap}: the end of an execution's output without colours, and what it lacks, as the end of a sentence; '' if it is whole. */
 export async function fetchOutput(run, signal) {
@@ -23,7 +22,7 @@ export async function fetchOutput(run, signal) {
     offset = start + bytes.byteLength;
   } while (offset < size && bytes.byteLength > 0);
   const all = linesOf(new TextDecoder().decode(bytes));
-  const lines = all.slice(start > 0 && all.length > 1 ? 1 : 0).slice(-LINES).map(plain); // a cut output begins within a line
+  const lines = all.slice(start > 0 && all.length > 1 ? 1 : 0).slice(-LINES).map(plainText); // a cut output begins within a line
   const end = `its last ${countLines(lines.length)}, numbered from 1`;
   let gap = '';
   if (!lines.length && run.output_size > 0) gap = 'is no longer kept';

@@ -7,13 +7,13 @@ import { theme } from '../../core/prefs.js';
 import { href } from '../../core/router.js';
 import { linkHere } from '../../core/saved-views.js';
 import { copy } from '../../parts/copy.js';
-import { attempt } from '../../parts/dialog.js';
+import { attempt, openDialog } from '../../parts/dialog.js';
 import { endAfterAsking, turn } from '../../parts/job-actions.js';
 import { PauseDialog } from '../../parts/pause.js';
 import { runJob, startsHere } from '../../parts/run-job.js';
 import { askToSave } from '../../parts/saved-views.js';
 import { take } from '../../parts/hand-over.js';
-import { askToSilence, openDialog } from '../../parts/silence-dialog.js';
+import { askToSilence } from '../../parts/silence-dialog.js';
 import { isTroubled } from '../../parts/trouble.js';
 import { viewOf } from '../index.js';
 

@@ -111,7 +111,7 @@ function Option({ id, result, words, selected, onPick }) {
   };
   return html`<a id=${id} role="option" aria-selected=${String(selected)} tabindex="-1" href=${href} onClick=${click}>
     <${Icon} name=${icon} />
-    <span class="about"><bdi>${marked(title)}</bdi>${detail && html` <bdi class="muted">${marked(detail)}</bdi>`}
+    <span class="named"><bdi>${marked(title)}</bdi>${detail && html` <bdi class="muted">${marked(detail)}</bdi>`}
       ${line && html`<code><${Marked} text=${line} words=${words} /></code>`}</span>
     ${state}
   </a>`;
