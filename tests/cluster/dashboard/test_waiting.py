@@ -70,10 +70,17 @@ def test_solved_errors_go(dashboard: Dashboard, make_agent: Callable[..., Agent]
     agent.job("mended", "true", schedule="@manually")
     page = f"http://{HOST}:{agent.port}/ui/#"
     browser.open(f"{page}/groups")
-    browser.click("button", "New group")
-    browser.fill("#group-name", "no good!")
-    browser.click("dialog button", "Save")
-    browser.find("dialog .toast.bad")
+
+    def refused() -> None:
+        browser.click("button", "New group")
+        browser.fill("#group-name", "no good!")
+        browser.click("dialog button", "Save")
+        browser.find("dialog .toast.bad")
+
+    refused()
+    browser.click("dialog button", "Cancel")
+    browser.until("!document.querySelector('dialog, .toast')")
+    refused()
     browser.fill("#group-name", "good")
     browser.click("dialog button", "Save")
     browser.find(".toast", "Saved good.")

@@ -43,9 +43,15 @@ const close = (id) => (toasts.value = toasts.value.filter((one) => one.id !== id
 
 const dialogs = signal(0);
 
-/** While a dialog is open, it shows them: the rest of the page lies behind it, and takes no clicks. */
+/** While a dialog is open, it shows them, because the page behind it takes no clicks. The errors that it has caused and shown go with it. */
 export function Toasts({ inDialog = false }) {
   const shown = inDialog || !dialogs.value ? toasts.value : [];
+  const seen = useRef(null);
+  seen.current = shown;
+  useLayoutEffect(() => {
+    const earlier = last;
+    return () => inDialog && solved((one) => one.id > earlier && seen.current.includes(one));
+  }, []);
   return html`<div class="toasts" role="status" aria-live="polite">
     ${shown.map(({ id, text, bad }) => html`<div key=${id} class="toast ${bad ? 'bad' : ''}">
       <span class="grow">${text}</span>
