@@ -51,7 +51,7 @@ def test_late_answers_change_neither_the_input_nor_the_session(
         browser.click("button", "Sign in")
         browser.until("late() === 2")
         browser.script("letNewest()")
-        browser.shows("There are no jobs yet.", "Sign out writer")
+        browser.shows("Paste a crontab", "Sign out writer")
         browser.script("letOldest()")
         assert "Sign out writer" in browser.text()
     finally:

@@ -47,7 +47,7 @@ async def shared(node: ApiNode, api: TestClient) -> SignedIn:
     await fill(node, api, MINE + THEIRS)
     node.settings = node.settings.model_copy(update={"tokens": TOKENS})
     signed_in = SignedIn(node, api)
-    await signed_in.role("a-team", level="viewer", jobs=["a-*"], output=True)
+    await signed_in.role("a-team", level="runner", jobs=["a-*"])
     await signed_in.role("a-visitor", level="viewer", jobs=["a-*"])
     return signed_in
 
