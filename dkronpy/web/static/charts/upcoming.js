@@ -7,6 +7,7 @@ import { Ticks } from './ticks.js';
 
 const NEAR = 3_600_000;
 const ENOUGH = 3;
+const TICKS = 5; // the card is half as wide as the page
 
 export function FireMarks({ fires: all }) {
   const from = now.value;
@@ -18,6 +19,6 @@ export function FireMarks({ fires: all }) {
       ${fires.map(({ job, time }) => html`<a key=${job} href=${href(['jobs', job])} tabindex="-1"
         title="${job}: ${show(time, 'full', zoneOfJob(job))}" style=${{ left: `${Math.min(Math.max((ms(time) - from) / width, 0), 1) * 98 + 1}%` }}></a>`)}
     </div>
-    <${Ticks} since=${from} until=${from + width} begin="now" />
+    <${Ticks} since=${from} until=${from + width} begin="now" most=${TICKS} />
   </div>`;
 }
