@@ -6,6 +6,8 @@ import sys
 
 from dkronpy.cli.main import main
 from dkronpy.config import Settings
+from dkronpy.replication import rules
+from dkronpy.replication.history import log
 from dkronpy.replication.situation import Situation
 
 if __name__ == "__main__":
@@ -15,4 +17,6 @@ if __name__ == "__main__":
         build(self, settings.model_copy(update={"etcd_quota": 16 << 20}), *others)
 
     Situation.__init__ = cramped
+    log.LONGEST = 4 << 20  # as with the least quota that is allowed, the history's log alone can't fill it
+    rules.crowded = lambda etcd, quota: etcd.full  # it fills up however slowly the test writes
     sys.exit(main())
