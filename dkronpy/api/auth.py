@@ -26,6 +26,7 @@ from dkronpy.api.requests import sender
 from dkronpy.api.sign_in.people import is_trusted
 from dkronpy.api.sign_in.routes import BROWSED
 from dkronpy.config import Settings
+from dkronpy.tls.outgoing import default_context
 from dkronpy.tls.pem import BadCertificate, PemFile, check_dates
 from dkronpy.tls.port import Expiry, Renewed
 from dkronpy.web.routes import is_dashboard
@@ -264,7 +265,7 @@ def _check(files: HttpsFiles) -> Credentials:
             f"{files.certificate} is not for servers: make one with the extended key usage serverAuth, or with none"
         )
     files.key.check_key_of(files.certificate, own)
-    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    context = default_context(purpose=ssl.Purpose.CLIENT_AUTH)
     context.load_cert_chain(files.certificate.path, files.key.path)
     expiries = [Expiry("server", f"the API's certificate {files.certificate.path}", own.not_valid_after_utc)]
     if files.clients is not None:

@@ -17,6 +17,7 @@ from jwt import PyJWTError
 
 from dkronpy.discovery.providers import DiscoveryError, Endpoint, Lookup
 from dkronpy.discovery.rest import fetch
+from dkronpy.tls.outgoing import https_context
 
 API: Final = "https://compute.googleapis.com/compute/v1"
 _SCOPE: Final = "https://www.googleapis.com/auth/compute.readonly"
@@ -70,7 +71,10 @@ async def _sign_in(lookup: Lookup) -> tuple[str, str]:
     fix = "give the machine a service account, or check credentials_file"
     try:
         key = _key(lookup)
-        async with aiohttp.ClientSession() as direct, aiohttp.ClientSession(trust_env=True) as by_proxy:
+        async with (
+            aiohttp.ClientSession() as direct,
+            aiohttp.ClientSession(trust_env=True, connector=aiohttp.TCPConnector(ssl=https_context())) as by_proxy,
+        ):
             account = Token(key, by_proxy, [_SCOPE])
             if account.token_type is Type.GCE_METADATA:
                 account = Token(None, direct, [_SCOPE])

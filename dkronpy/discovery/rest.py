@@ -10,6 +10,7 @@ import msgspec
 
 from dkronpy import __version__
 from dkronpy.discovery.providers import DiscoveryError
+from dkronpy.tls.outgoing import https_context
 
 Shape = TypeVar("Shape")
 
@@ -33,7 +34,7 @@ async def fetch(
     place = url.partition("?")[0]
     try:
         async with (
-            aiohttp.ClientSession(trust_env=not direct) as session,
+            aiohttp.ClientSession(trust_env=not direct, connector=aiohttp.TCPConnector(ssl=https_context())) as session,
             session.request("GET" if form is None else "POST", url, params=params, headers=sent, data=form) as response,
         ):
             if not response.ok:  # its body has the id of the request, and would be logged at each attempt

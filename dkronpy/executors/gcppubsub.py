@@ -18,6 +18,7 @@ from dkronpy.executors.publisher import Request
 from dkronpy.model.environment import secrets_in
 from dkronpy.plugins.options import Duration
 from dkronpy.runner.http import unconnected
+from dkronpy.tls.outgoing import https_context
 
 if TYPE_CHECKING:
     from gcloud.aio.pubsub import PublisherClient, PubsubMessage
@@ -125,7 +126,8 @@ class GcpPubSub(Request[PubSubOptions]):
         message.attributes = options.attributes
         topic = PublisherClient.topic_path(quote(options.project, safe=":"), quote(options.topic, safe=""))
         direct = bool(os.environ.get("PUBSUB_EMULATOR_HOST"))
-        async with aiohttp.ClientSession(trust_env=not direct) as session:  # by the proxy of the agent's environment
+        connector = aiohttp.TCPConnector(ssl=https_context())
+        async with aiohttp.ClientSession(connector=connector, trust_env=not direct) as session:  # by the agent's proxy
             client = PublisherClient(session=session, token=cast("Any", Credentials(options.credentials, session)))
             pause = 0.1
             while not await self._published(client, topic, message):

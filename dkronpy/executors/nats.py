@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import ssl
 from collections.abc import Coroutine
 from typing import TYPE_CHECKING, Annotated, Any, Final
 from urllib.parse import unquote, urlsplit
@@ -77,7 +78,14 @@ class Nats(Publisher[NatsOptions]):
             self._break(ConnectionResetError())
 
         options = self.options
-        client = Client()
+
+        class WithOwnTls(Client):
+            @property
+            def ssl_context(self) -> ssl.SSLContext:
+                """Also for a server that asks for TLS by itself. The argument `tls` would demand it of all."""
+                return options.tls()
+
+        client = WithOwnTls()
         self.open.push_async_callback(client.close)  # a WebSocket has a session even if it can't connect
         try:
             await client.connect(

@@ -14,6 +14,7 @@ import msgspec
 
 from dkronpy import __version__
 from dkronpy.notify.message import one_line
+from dkronpy.tls.outgoing import https_context
 
 # ---- The error of everything that sends messages.
 
@@ -78,7 +79,11 @@ async def send(
         headers = {**headers, "Authorization": aiohttp.encode_basic_auth(*login, encoding="utf-8")}
     timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT, sock_read=READ)
     session = aiohttp.ClientSession(
-        headers=_AGENT, timeout=timeout, cookie_jar=aiohttp.DummyCookieJar(), trust_env=True
+        headers=_AGENT,
+        timeout=timeout,
+        cookie_jar=aiohttp.DummyCookieJar(),
+        trust_env=True,
+        connector=aiohttp.TCPConnector(ssl=https_context()),
     )
     try:
         async with (

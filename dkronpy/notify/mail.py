@@ -26,6 +26,7 @@ from dkronpy.model.units import SECOND
 from dkronpy.notify.facts import topic
 from dkronpy.notify.http import NotSent, quoted
 from dkronpy.notify.message import Message, as_html, as_text, one_line
+from dkronpy.tls.outgoing import default_context
 
 if TYPE_CHECKING:
     import aiosmtplib
@@ -68,13 +69,15 @@ async def deliver(server: MailServer, mail: EmailMessage, sender: str, receivers
     import aiosmtplib
 
     tls = server.encryption is Encryption.TLS or (server.encryption is Encryption.AUTO and server.port == TLS_PORT)
+    # Mail servers make their own certificates when they are installed.
+    checked = not (server.local and server.encryption is Encryption.AUTO)
     client = aiosmtplib.SMTP(
         hostname=server.host,
         port=server.port,
         use_tls=tls,
         start_tls=False if tls else _START_TLS.get(server.encryption),
-        # Mail servers make their own certificates when they are installed.
-        validate_certs=not (server.local and server.encryption is Encryption.AUTO),
+        validate_certs=checked,
+        tls_context=await asyncio.to_thread(default_context) if checked else None,
         timeout=None,
     )
     try:

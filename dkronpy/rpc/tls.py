@@ -15,6 +15,7 @@ from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 
 from dkronpy import __version__
+from dkronpy.tls.outgoing import default_context
 from dkronpy.tls.pem import BadCertificate, PemFile, check_dates
 from dkronpy.tls.port import Expiry, Renewed
 
@@ -84,13 +85,11 @@ def _check(files: RpcTlsFiles) -> Credentials:
 
 
 def _contexts(files: RpcTlsFiles) -> tuple[ssl.SSLContext, ssl.SSLContext]:
-    server = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=files.authority.path)
-    client = ssl.create_default_context(ssl.Purpose.SERVER_AUTH, cafile=files.authority.path)
+    server = default_context(files.authority.path, ssl.Purpose.CLIENT_AUTH)
+    client = default_context(files.authority.path)
     server.verify_mode = ssl.CERT_OPTIONAL  # health probes have no certificate; see tls.py
     client.check_hostname = False
     for context in (server, client):
-        # Python 3.13 sets both flags, older versions neither. All nodes must check alike.
-        context.verify_flags = (context.verify_flags | ssl.VERIFY_X509_PARTIAL_CHAIN) & ~ssl.VERIFY_X509_STRICT
         context.load_cert_chain(files.certificate.path, files.key.path)
     return server, client
 

@@ -20,6 +20,7 @@ from dkronpy.model.execution import State
 from dkronpy.model.go_pattern import Pattern
 from dkronpy.model.http import HttpConfig
 from dkronpy.model.units import format_duration
+from dkronpy.tls.outgoing import default_context, https_context
 
 log = logging.getLogger(__name__)
 
@@ -141,14 +142,14 @@ def _search(pattern: Pattern, text: str) -> bool | None:
         signal.signal(signal.SIGALRM, before)
 
 
-def _tls(config: HttpConfig) -> ssl.SSLContext | bool:
+def _tls(config: HttpConfig) -> ssl.SSLContext:
     """Return how to verify the server's certificate and which client certificate to use.
 
     Raises: OSError, ssl.SSLError.
     """
     paths = (config.certificate, config.key, config.authorities)
     if config.verify and not any(paths):
-        return True
+        return https_context()
     changed = tuple(Path(path).stat().st_mtime_ns if path else 0 for path in paths)
     return _tls_context(config.verify, *paths, changed)
 
@@ -158,7 +159,7 @@ def _tls_context(
     verify: bool, certificate: str, key: str, authorities: str, _changed: tuple[int, ...]
 ) -> ssl.SSLContext:
     """Return the same context for the same files, because aiohttp pools connections by context."""
-    context = ssl.create_default_context(cafile=authorities or None)
+    context = default_context(authorities or None)
     if not verify:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE

@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import os
 import ssl
+from functools import cache
 from typing import TYPE_CHECKING, NamedTuple
 
 from dkronpy.files.text import Version, version_of
@@ -30,10 +31,28 @@ class TlsFiles(NamedTuple):
     key: Name = None
 
 
+def default_context(authorities: Name = None, purpose: ssl.Purpose = ssl.Purpose.SERVER_AUTH) -> ssl.SSLContext:
+    """Return a context that checks certificates alike on every version of Python. Raises OSError.
+
+    From 3.13 on, Python's own default refuses certificates without key identifiers, as many private authorities make
+    them. It also trusts an intermediate authority without its root, which older versions don't."""
+    context = ssl.create_default_context(purpose, cafile=authorities)  # noqa: TID251
+    context.verify_flags = (context.verify_flags | ssl.VERIFY_X509_PARTIAL_CHAIN) & ~ssl.VERIFY_X509_STRICT
+    return context
+
+
+@cache
+def https_context() -> ssl.SSLContext:
+    """Return what replaces aiohttp's own context, which has Python's default. It trusts the system's authorities."""
+    context = default_context()
+    context.set_alpn_protocols(["http/1.1"])
+    return context
+
+
 def client_context(peer: str, files: TlsFiles) -> ssl.SSLContext:
     """Return the context for TLS with `peer`. Raises UnusableFile."""
     try:
-        context = ssl.create_default_context(cafile=files.ca)
+        context = default_context(files.ca)
         if files.cert is not None:
             context.load_cert_chain(files.cert, files.key, password="")  # without one, it would ask on the terminal
     except OSError as error:  # includes ssl.SSLError

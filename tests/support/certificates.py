@@ -22,11 +22,18 @@ HOUR = datetime.timedelta(hours=1)
 
 
 class Authority:
-    """Signs certificates. `begins` and `ends` are relative to now."""
+    """Signs certificates. `begins` and `ends` are relative to now. Without `identifiers`, no certificate has a key
+    identifier."""
 
     def __init__(
-        self, name: str = "test authority", *, begins: datetime.timedelta = -HOUR, ends: datetime.timedelta = HOUR
+        self,
+        name: str = "test authority",
+        *,
+        begins: datetime.timedelta = -HOUR,
+        ends: datetime.timedelta = HOUR,
+        identifiers: bool = True,
     ) -> None:
+        self._identifiers = identifiers
         self._key = ec.generate_private_key(ec.SECP256R1())
         self._name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
         self._certificate = self._sign(self._name, self._key.public_key(), begins, ends, authority=True)
@@ -74,12 +81,11 @@ class Authority:
             .not_valid_after(now + ends)
             .add_extension(x509.BasicConstraints(ca=authority, path_length=None), critical=True)
             .add_extension(names, critical=False)
-            .add_extension(x509.SubjectKeyIdentifier.from_public_key(key), critical=False)
-            .add_extension(
-                x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key()),
-                critical=False,
-            )
         )
+        if self._identifiers:
+            signer = x509.AuthorityKeyIdentifier.from_issuer_public_key(self._key.public_key())
+            for identifier in (x509.SubjectKeyIdentifier.from_public_key(key), signer):
+                draft = draft.add_extension(identifier, critical=False)
         if authority:
             signs = dict.fromkeys(["key_cert_sign", "crl_sign"], True)
             others = ["digital_signature", "content_commitment", "key_encipherment", "data_encipherment"]

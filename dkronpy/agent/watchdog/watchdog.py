@@ -44,6 +44,7 @@ from dkronpy.planning.backlog import is_decided
 from dkronpy.planning.exclusions import Exclusions, among, early_fires
 from dkronpy.planning.fires import next_fire, readable_schedule
 from dkronpy.tasks import needed
+from dkronpy.tls.outgoing import https_context
 
 log = logging.getLogger(__name__)
 
@@ -83,7 +84,7 @@ async def call_monitor(url: str, schedules: Callable[[], bool]) -> None:
 async def _call(session: ClientSession, url: str) -> str | None:
     """Return why the call failed, without the URL, or None."""
     try:
-        async with session.get(url) as answer:
+        async with session.get(url, ssl=https_context()) as answer:
             return None if answer.status < 400 else f"it answers with status {answer.status}"
     except TimeoutError:
         return f"it does not answer within {HEARTBEAT_TIMEOUT:.0f} s"

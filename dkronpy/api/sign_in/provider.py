@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ssl
 import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -23,6 +22,7 @@ from joserfc.jwt import ClaimsOption, JWTClaimsRegistry
 from dkronpy import __version__
 from dkronpy.config import Settings
 from dkronpy.model.units import SECOND
+from dkronpy.tls.outgoing import default_context
 
 # ---- Requests to the identity provider.
 
@@ -60,7 +60,7 @@ async def call(
     """Return what the provider answers to a GET, or with a `form`, to a POST. Raises ProviderError."""
     where = f"the identity provider at {urlsplit(url).netloc}"
     try:
-        tls = ssl.create_default_context(cafile=ca_file)
+        tls = default_context(ca_file)
     except OSError as error:
         raise ProviderError(f"oidc-ca-file {ca_file} can't be used: {error.strerror or error}") from None
     try:

@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 
 from dkronpy.executors.contract import ExecutorOptions
 from dkronpy.plugins.options import Command, Size
+from dkronpy.tls.outgoing import default_context
 
 # ---- Where the engine listens: what the clients of Docker and Podman use, too.
 
@@ -87,7 +88,7 @@ def _tls(environment: Mapping[str, str]) -> ssl.SSLContext:
     """Return what Docker's client would use: the files in DOCKER_CERT_PATH. Raises ValueError."""
     folder = Path(environment.get("DOCKER_CERT_PATH") or Path.home() / ".docker")
     try:
-        context = ssl.create_default_context(cafile=folder / "ca.pem")
+        context = default_context(folder / "ca.pem")
         context.load_cert_chain(folder / "cert.pem", folder / "key.pem")
     except OSError as error:
         raise ValueError(f"DOCKER_CERT_PATH: can't use ca.pem, cert.pem and key.pem in {folder}: {error}") from error
