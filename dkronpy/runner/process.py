@@ -8,6 +8,7 @@ import errno
 import fcntl
 import logging
 import os
+import resource
 import select
 import signal
 import struct
@@ -15,7 +16,7 @@ import subprocess
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from typing import Final, NamedTuple, TypeVarTuple
 
@@ -103,11 +104,8 @@ def spawn(path: str, argv: tuple[str, ...], env: Mapping[str, str], stdin: int, 
     try:
         end = os.open(f"/proc/self/fd/{pipe}", os.O_RDWR | os.O_CLOEXEC)
         try:
-            pid = (
-                _spawn(path, argv, env, stdin, end)
-                if account is None
-                else _spawn_as(account, path, argv, env, stdin, end)
-            )
+            fast = account is None and max(stdin, end) < _inherited_file_limit() // 2
+            pid = _spawn(path, argv, env, stdin, end) if fast else _fork(account, path, argv, env, stdin, end)
         finally:
             os.close(end)
         return Child(MainProcess(pid, earliest, _now()), pipe, os.fstat(pipe).st_ino)
@@ -117,15 +115,23 @@ def spawn(path: str, argv: tuple[str, ...], env: Mapping[str, str], stdin: int, 
 
 
 def _spawn(path: str, argv: tuple[str, ...], env: Mapping[str, str], stdin: int, output: int) -> int:
+    """The process inherits its limit of open files, so we have that limit for a moment. The descriptors must be well
+    below it, which also leaves some for other threads."""
     redirections = [(os.POSIX_SPAWN_DUP2, source, target) for source, target in ((stdin, 0), (output, 1), (output, 2))]
-    return os.posix_spawn(path, argv, env, file_actions=redirections, setsid=True, setsigdef=_MAYBE_IGNORED)
+    raised = _lower_file_limit()
+    try:
+        return os.posix_spawn(path, argv, env, file_actions=redirections, setsid=True, setsigdef=_MAYBE_IGNORED)
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, raised)
 
 
-def _spawn_as(
-    account: Account, path: str, argv: tuple[str, ...], env: Mapping[str, str], stdin: int, output: int
+def _fork(
+    account: Account | None, path: str, argv: tuple[str, ...], env: Mapping[str, str], stdin: int, output: int
 ) -> int:
-    """Like `_spawn`, which is three times as fast but can't change the user."""
-    os.fchown(output, account.uid, account.gid)  # lets the process open /dev/stdout
+    """Like `_spawn`, which is three times as fast but can't change the user, nor pass on high descriptors."""
+    user, group, groups = account or (None, None, None)
+    if account is not None:
+        os.fchown(output, account.uid, account.gid)  # lets the process open /dev/stdout
     popen = subprocess.Popen(
         argv,
         executable=path,
@@ -135,12 +141,39 @@ def _spawn_as(
         close_fds=False,  # no descriptor is inheritable
         env=env,
         start_new_session=True,
-        user=account.uid,
-        group=account.gid,
-        extra_groups=account.groups,
+        user=user,
+        group=group,
+        extra_groups=groups,
+        preexec_fn=_prepare_child,  # takes no lock, so other threads do no harm
     )
     popen.returncode = 0  # `reap` waits for the process, not Popen
     return popen.pid
+
+
+def _prepare_child() -> None:
+    _lower_file_limit()
+    for signum in _MAYBE_IGNORED:
+        signal.signal(signum, signal.SIG_DFL)
+
+
+def raise_file_limit() -> None:
+    """Allow this process as many open files as it can have. Those that it starts keep the old limit, because programs
+    that use `select` fail with more."""
+    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    if _inherited_file_limit() != hard:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+
+
+@cache
+def _inherited_file_limit() -> int:
+    return resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+
+
+def _lower_file_limit() -> tuple[int, int]:
+    """Go back to the inherited limit, and return the limits before."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (min(_inherited_file_limit(), hard), hard))
+    return soft, hard
 
 
 def become_subreaper() -> None:

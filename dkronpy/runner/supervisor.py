@@ -6,7 +6,6 @@ import asyncio
 import fcntl
 import logging
 import os
-import resource
 import signal
 import time
 from collections.abc import Mapping, Sequence
@@ -101,8 +100,7 @@ class Supervisor:
         self._discarded: set[int] = set()
         self._none_discarded = asyncio.Event()
         self._checking = False
-        self._files = resource.getrlimit(resource.RLIMIT_NOFILE)
-        resource.setrlimit(resource.RLIMIT_NOFILE, (self._files[1], self._files[1]))
+        process.raise_file_limit()
         process.become_subreaper()
         self._loop.add_signal_handler(signal.SIGIO, self._serve_readers)
 
@@ -119,8 +117,6 @@ class Supervisor:
         self._children[pid] = execution
         execution.pipe = child.pipe
         self._listener.started(execution, self._spawned(execution, time.time_ns(), child.main, child.inode))
-        with suppress(ProcessLookupError, PermissionError):  # it has ended, or runs as another user
-            resource.prlimit(pid, resource.RLIMIT_NOFILE, self._files)
         self._watch(execution)
 
     def adopt(self, execution: LocalExecution, same_boot: bool) -> None:
