@@ -6460,7 +6460,7 @@ components:
         warnings:
           type: array
           items: {type: string}
-          description: Faults that don't keep this server from working, or not yet.
+          description: 'Faults that don''t keep this server from working, or not yet: also those of other nodes, and of members of the store.'
         alarms:
           type: array
           items: {type: string}
@@ -6978,7 +6978,7 @@ components:
         warnings:
           type: array
           items: {type: string}
-          description: Faults that don't keep this server from working, or not yet.
+          description: Faults that don't keep this server from working, or not yet, and that no alarm tells of.
         alarms:
           type: array
           items: {$ref: '#/components/schemas/Alarm'}

@@ -27,7 +27,7 @@ import msgspec
 
 from bench import company
 from bench.company import DAY, MINUTE, NO_NODE, REBOOTING, ROUTINES, START, Fortnight, Planted, is_night
-from dkronpy.agent.watchdog.alarms import OF_LEADER, AlarmKeeper, cluster_faults, failing_channels
+from dkronpy.agent.watchdog.alarms import AlarmKeeper, cluster_faults, failing_channels
 from dkronpy.model.calendar import Blackout
 from dkronpy.model.execution import State
 from dkronpy.model.member import Member, MemberStatus
@@ -67,7 +67,13 @@ class Office(Watched):
     async def work(self, until: int) -> None:
         """Jump from event to event."""
         keeper = AlarmKeeper(
-            "n1", self, self, led=OF_LEADER, leading=lambda: True, alive=self.nodes.keys, now=lambda: self.now
+            "n1",
+            self,
+            self,
+            in_charge=lambda _: True,
+            leading=lambda: True,
+            alive=self.nodes.keys,
+            now=lambda: self.now,
         )
         script = deque(sorted(self._script(), key=lambda event: event[0]))
         while self.now < until:

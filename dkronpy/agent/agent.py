@@ -21,8 +21,8 @@ from dkronpy.agent.executors import Executors
 from dkronpy.agent.listening import Certificates, listen
 from dkronpy.agent.server import Server
 from dkronpy.agent.startup import StartError, check_port, join, lock, private_directory, statsd_sinks, tags_of
-from dkronpy.agent.status import Faults, Health, Systemd, log_node
-from dkronpy.agent.watchdog import standstill
+from dkronpy.agent.status import Disk, Faults, Health, Systemd, log_node
+from dkronpy.agent.watchdog import inquiry, standstill
 from dkronpy.agent.watchdog.watchdog import Watchdog
 from dkronpy.api.context import Keyring
 from dkronpy.api.waiting import waiting_app
@@ -102,6 +102,9 @@ class Agent:
             settings.metrics_quantiles, dsari_names=settings.metrics_dsari_names, sinks=statsd_sinks(settings)
         )
         self._health = Health(self._faults)
+        self._disk = Disk(settings.data_dir.absolute())
+        self._invalid_settings: list[str] = []
+        """Why the configuration was not applied at the last HUP."""
         self._metrics.issues.set_function(lambda: len(self._health.issues))
         for gauge in (DiskGauges(settings.data_dir), *self._certificates.gauges()):
             self._metrics.registry.register(gauge)
@@ -143,7 +146,7 @@ class Agent:
                 self._gossip.keys,
                 lambda: self._gossip.rejection,
             )
-            self._watchdog = self._server.watchdog(self._faults, self._certificates.expiring, self._gossip.event)
+            self._watchdog = self._server.watchdog(self._faults, self._report_faults, self._gossip.event)
         self._replication = None if self._server is None else self._server.replication
 
     # ---- the cluster, for the API
@@ -205,8 +208,12 @@ class Agent:
 
     def _warnings(self) -> list[str]:
         """Return the faults to expect soon."""
-        warnings = self._certificates.warnings()
-        return warnings if self._server is None else [*warnings, *self._server.warnings()]
+        warnings = [*self._certificates.warnings(), *self._disk.faults]
+        if self._invalid_settings:
+            warnings.append("the new configuration is invalid, the old one stays in use: the log says why")
+        if self._server is not None and self._watchdog is not None:
+            warnings += [*self._server.warnings(), *self._watchdog.warnings]
+        return warnings
 
     def _faults(self) -> Faults:
         """Return what is wrong with this node now."""
@@ -215,6 +222,20 @@ class Agent:
             "certificates": self._certificates.faults(),
             **({} if self._server is None else self._server.faults()),
         }
+
+    def _risks(self) -> Faults:
+        """Return the faults that deserve an alarm, although this node may still work."""
+        return {
+            "certificates": self._certificates.expiring(),
+            "configuration": self._invalid_settings,
+            "disk": self._disk.faults,
+            **({} if self._server is None else self._server.risks()),
+        }
+
+    def _report_faults(self) -> Faults:
+        """Return what the watchdogs hear of this node."""
+        faults, risks = self._faults(), self._risks()
+        return {kind: [*faults.get(kind, ()), *risks.get(kind, ())] for kind in faults.keys() | risks}
 
     # ---- start
 
@@ -269,6 +290,7 @@ class Agent:
                     self._node.run,
                     self._executors.run,
                     self._health.run,
+                    self._disk.run,
                     self._watch_loop,
                     self._report,
                 ]
@@ -356,6 +378,7 @@ class Agent:
         app = rpc.build(name)
         app.router.add_get(leader_session.PATH, leader_session.handler(self._node, keys))
         app.router.add_get(clocks.PATH, clocks.handler(name, keys))
+        app.router.add_get(inquiry.PATH, inquiry.handler(name, keys, self._report_faults))
         app.router.add_get(leaving.PATH, leaving.handler(name, keys, self.leave))
         if self._server is not None:
             for path, handler in self._server.lanes().items():
@@ -420,7 +443,9 @@ class Agent:
             new = self._reload()
         except ConfigError as error:
             log.error("the new configuration is invalid, the old one stays in use: %s", error)
+            self._invalid_settings = [str(error)]
             return
+        self._invalid_settings = []
         reloadable, restart = changes(self.settings, new.settings)
         if restart:
             log.warning("these settings take effect at the next start: %s", ", ".join(sorted(restart)))

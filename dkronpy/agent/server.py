@@ -18,6 +18,7 @@ from dkronpy.agent.startup import StartError
 from dkronpy.agent.status import Faults, log_cluster
 from dkronpy.agent.stores import make_history, make_store, store_key, unopened
 from dkronpy.agent.takeover import Successor
+from dkronpy.agent.watchdog.inquiry import Inquiry, ask
 from dkronpy.agent.watchdog.watchdog import Surroundings, Watchdog
 from dkronpy.api import app as api
 from dkronpy.api.channels import channel_faults
@@ -44,7 +45,7 @@ from dkronpy.metrics.gauges import ClusterGauges, JobDirectoryGauges
 from dkronpy.model.job import JobState
 from dkronpy.model.member import Member
 from dkronpy.model.processors import is_known
-from dkronpy.model.records import Epoch
+from dkronpy.model.records import Epoch, SourceState
 from dkronpy.node.node import Node
 from dkronpy.notify.gathering import Gatherer
 from dkronpy.notify.messenger import Messenger
@@ -346,11 +347,11 @@ class Server:
     def watchdog(
         self,
         faults: Callable[[], Faults],
-        expiring: Callable[[], Sequence[str]],
+        report: Callable[[], Faults],
         broadcast: Callable[[str, bytes], None],
     ) -> Watchdog:
-        """Return the watchdog. `faults` and `expiring` are those of the whole node, and `broadcast` sends a gossip
-        event."""
+        """Return the watchdog. `faults` make the node unhealthy, `report` returns all that the node has, and
+        `broadcast` sends a gossip event."""
         surroundings = Surroundings(
             settings=self._settings(),
             mirror=self.mirror,
@@ -361,15 +362,38 @@ class Server:
             leader=self.leader,
             leading=self.leading,
             faults=faults,
-            expiring=expiring,
+            inquiry=Inquiry(self._settings().node_name, self._known, report, self._ask_for_faults),
             now=self._cluster_time,
         )
         return Watchdog(surroundings, self._catalog.alarms, self._messenger.attempt, broadcast)
 
+    async def _ask_for_faults(self, node: Member) -> Faults | None:
+        assert self._dialer is not None, "the server is open"
+        return await ask(self._dialer, self._settings().node_name, self._rpc_keys, node)
+
+    def risks(self) -> Faults:
+        """Return the faults that deserve an alarm, although this server works."""
+        return {"activity-log": self._archive_faults(), "job-dir": self._directory_faults()}
+
+    def _archive_faults(self) -> list[str]:
+        return [] if self._activity_log is None or self._activity_log.fault is None else [self._activity_log.fault]
+
+    def _directory_faults(self) -> list[str]:
+        """Return what keeps the job directory from being in force. One that is pending only waits for the store."""
+        report = None if self.job_directory is None else self.job_directory.report
+        if report is None or report.state is SourceState.PENDING or not report.problems:
+            return []
+        state = {SourceState.REFUSED: "invalid", SourceState.OUTDATED: "outdated"}.get(
+            report.state, "only partly in force"
+        )
+        return [f"the job directory {report.directory} is {state}", *report.problems]
+
     def warnings(self) -> list[str]:
         """Return the faults that don't keep this server from working, or not yet."""
         store = [] if self._store.failure is None else [f"calls to the store fail: {self._store.failure}"]
-        archive = [] if self._activity_log is None or self._activity_log.fault is None else [self._activity_log.fault]
+        archive = self._archive_faults()
+        # The problems themselves name jobs, and anybody may read warnings.
+        directory = [f"{fault}: GET /v1/sources and the log say why" for fault in self._directory_faults()[:1]]
         channels = channel_faults(self.mirror, self._catalog.channels, self._settings())
         processors = [
             f"jobs have the processor {name}, which this server lacks: install its package on every server"
@@ -378,7 +402,7 @@ class Server:
         ]
         risks = [] if self.replication is None else self.replication.warnings()
         secrets, dkron = self._catalog.secrets.faults(), self._successor.warnings()
-        return store + risks + archive + channels + processors + secrets + dkron
+        return store + risks + archive + directory + channels + processors + secrets + dkron
 
     # ---- background work
 

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import os
 import socket
 from collections import Counter
 from collections.abc import Callable, Mapping, MutableMapping, Sequence
+from pathlib import Path
 from typing import Final, TypeAlias, TypeVar
 
 from dkronpy.api.job_json import JobJson
@@ -59,6 +61,43 @@ class Health:
         elif self._logged and not lasting:
             log.info("healthy again")
         self._logged = set(lasting)
+
+
+# ---- Whether the disk of the data directory has room.
+
+FREE_SHARE, FREE_BYTES, FREE_FILES = 0.05, 5 << 30, 10_000
+"""A disk is nearly full if less than this share is free, and fewer than these bytes or files."""
+DISK_INTERVAL: Final = 5.0
+"""Seconds between two looks."""
+
+
+class Disk:
+    """Looks at the disk of a directory."""
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self.faults: list[str] = []
+
+    async def run(self) -> None:
+        """Look regularly until cancelled."""
+        while True:
+            self.faults = await asyncio.to_thread(lack_of_room, self._directory)
+            await asyncio.sleep(DISK_INTERVAL)
+
+
+def lack_of_room(directory: Path) -> list[str]:
+    """Return what the disk of a directory runs out of."""
+    try:
+        disk = os.statvfs(directory)
+    except OSError:  # whatever needs the directory reports that
+        return []
+    free = disk.f_bavail * disk.f_frsize
+    faults: list[str] = []
+    if free < FREE_BYTES and disk.f_bavail < disk.f_blocks * FREE_SHARE:
+        faults.append(f"the disk of {directory} has {free >> 20} MB left")
+    if disk.f_favail < min(FREE_FILES, disk.f_files * FREE_SHARE):
+        faults.append(f"the disk of {directory} has room for {disk.f_favail} more files (inodes)")
+    return faults
 
 
 # ---- Notifies systemd of the node's state with datagrams to `NOTIFY_SOCKET`, as sd_notify(3) describes.

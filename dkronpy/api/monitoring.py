@@ -84,7 +84,8 @@ class HealthShape(msgspec.Struct, frozen=True):
     stale_since: _StaleSince | UnsetType
     issues: list[str] | UnsetType
     warnings: list[str] | UnsetType
-    """Faults that don't keep this server from working, or not yet."""
+    """Faults that don't keep this server from working, or not yet: also those of other nodes, and of members of the
+    store."""
     alarms: list[str] | UnsetType
     """The names of the cluster's open alarms. They don't change the status. `/v1/overview` has their texts."""
     jobs_in_outage: int | UnsetType

@@ -162,7 +162,7 @@ class OverviewShape(msgspec.Struct, frozen=True):
     issues: list[str]
     """What is wrong with this server."""
     warnings: list[str]
-    """Faults that don't keep this server from working, or not yet."""
+    """Faults that don't keep this server from working, or not yet, and that no alarm tells of."""
     alarms: list[AlarmShape]
     """The faults that the cluster has now, the oldest first."""
     lag: float
@@ -249,6 +249,10 @@ class OverviewRoutes:
         running = sorted(in_flight, key=lambda run: (run.started or run.decided, run.job))
         day = last_day.minutes(1440)
         states = Counter(run.state for run in running)
+        alarms = [
+            AlarmShape(name, _text(alarm, visibility), rfc3339(alarm.since), alarm.by, node_of_alarm(name))
+            for name, alarm in mirror.open_alarms.items()
+        ]
         return OverviewShape(
             complete=complete,
             node=settings.node_name,
@@ -259,11 +263,8 @@ class OverviewRoutes:
             store="ok" if mirror.healthy else "unavailable",
             history="ok" if self._history_check.answers else "unavailable",
             issues=[*self._services.faults()],
-            warnings=[*self._services.warnings()],
-            alarms=[
-                AlarmShape(name, _text(alarm, visibility), rfc3339(alarm.since), alarm.by, node_of_alarm(name))
-                for name, alarm in mirror.open_alarms.items()
-            ],
+            warnings=[warning for warning in self._services.warnings() if not _repeats(warning, alarms)],
+            alarms=alarms,
             lag=round(next_fires.lag(now) / SECOND, 1),
             pause=pause_shape(mirror.shown_pause, standby=mirror.dormant),
             members=MemberCountsShape(
@@ -307,6 +308,11 @@ _ENDS: Final = DayCountsShape.__struct_fields__
 def _text(alarm: Alarm, visibility: Visibility) -> str:
     """Return what somebody may read of an alarm. Only its title never names a job."""
     return alarm.text if visibility.unlimited else title_of(alarm.title, alarm.text)
+
+
+def _repeats(warning: str, alarms: list[AlarmShape]) -> bool:
+    """Whether an alarm says what a warning says before its advice."""
+    return any(warning.partition(": ")[0].lower() in alarm.text.lower() for alarm in alarms)
 
 
 def _columns(minutes: list[Minute]) -> MinuteCountsShape:

@@ -112,8 +112,9 @@ def show_status(context: Context, arguments: Namespace) -> Exit:
     pause = context.client.paused()
     leader = health.get("leader_name")
     issues: list[str] = health.get("issues", [])
-    warnings: list[str] = health.get("warnings", [])
-    alarms = _alarms(context) if health.get("alarms") else []
+    overview = context.client.overview() if health.get("alarms") else None
+    alarms: list[str] = [] if overview is None else [alarm["text"] for alarm in overview["alarms"]]
+    warnings: list[str] = (overview or health).get("warnings", [])  # the overview's repeat no alarm
     silences, flapping = _kept_quiet(context)
     paused = ": ".join(filter(None, (f"paused since {show_time(pause.get('since'))}", pause.get("reason"))))
     context.output.fields(
@@ -156,11 +157,6 @@ def _health(context: Context, *, starting: bool) -> tuple[bool, dict[str, Any]]:
             if late or not starting or isinstance(error, Untrusted):
                 raise
         time.sleep(0.1)
-
-
-def _alarms(context: Context) -> list[str]:
-    """Return what is wrong with the cluster."""
-    return [alarm["text"] for alarm in context.client.overview()["alarms"]]
 
 
 def _kept_quiet(context: Context) -> tuple[list[Silence], list[str]]:

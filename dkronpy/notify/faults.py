@@ -9,16 +9,19 @@ from dkronpy.model.notification import Problem, title_of
 from dkronpy.model.units import SECOND
 from dkronpy.notify.details import NOTHING_TO_DO
 from dkronpy.notify.facts import Facts, JobFacts, Presence
-from dkronpy.notify.message import Section, clock, span
+from dkronpy.notify.message import Section, clock, sentence, span
 
 _REPAIRED: Final = {
+    "activity-log": "{of} writes its activity log again",
     "certificates": "The certificates of {of} are in order again",
     "channel": "No message waits for the channel {of} any more",
     "channel/owner": "No message waits for owners of jobs any more",
     "clock": "The clock of {of} is right again",
+    "configuration": "The configuration of {of} is valid again",
     "disk": "The disk of {of} has room again",
     "fires": "The leader starts all jobs again",
     "history": "The run history can be written again",
+    "job-dir": "The job directory of {of} is in force again",
     "node": "{of} is back",
     "node-clock": "The clock of the node {of} is right again",
     "pause": "Scheduling is no longer paused",
@@ -29,9 +32,11 @@ _REPAIRED: Final = {
     "standby/missing": "The standby no longer lacks anything that jobs need",
     "standby/takeover": "The takeover by the standby is complete",
     "switch": "No job is stuck between two schedulers any more",
+    "unreachable": "{of} can be reached again",
     "untagged": "It is settled where jobs without tags run",
 }
-"""What holds when an alarm has ended, by its name or its kind. `of` is the part of the name after the slash."""
+"""What holds when an alarm has ended, by its name or its kind. `of` is the part of the name after the slash; an alarm
+without one is about several nodes."""
 
 
 class Unrepaired(StrEnum):
@@ -50,7 +55,7 @@ class Unrepaired(StrEnum):
 
 
 def _filled(template: str, alarm: str) -> str:
-    return template.format(name=alarm, of=alarm.partition("/")[2])
+    return template.format(name=alarm, of=alarm.partition("/")[2] or "each of these nodes")
 
 
 def fault_title(fault: JobFacts) -> str:
@@ -62,7 +67,8 @@ def fault_title(fault: JobFacts) -> str:
         return title_of(outage.title, outage.detail).rstrip(".") or name
     if fault.presence is Presence.AWAY:
         return f"{outage.node} was back, but is away again"
-    return _filled(_REPAIRED.get(name) or _REPAIRED.get(name.partition("/")[0], "The alarm {name} has ended"), name)
+    repaired = _REPAIRED.get(name) or _REPAIRED.get(name.partition("/")[0], "The alarm {name} has ended")
+    return _filled(repaired, name) if "/" in name else sentence(_filled(repaired, name)).rstrip(".")
 
 
 def is_well(fault: JobFacts) -> bool:

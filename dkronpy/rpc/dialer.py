@@ -13,7 +13,6 @@ from aiohttp import (
     ClientConnectorError,
     ClientError,
     ClientSession,
-    ClientSSLError,
     ClientWebSocketResponse,
     ClientWSTimeout,
     ServerDisconnectedError,
@@ -113,12 +112,8 @@ class Dialer:
         except (ClientError, OSError) as error:
             why = _reason(error)
             if not self._tls.optional:
-                problem = f"can't connect to {address} with TLS: {why}"
-                if isinstance(error, ClientSSLError | ServerDisconnectedError):
-                    self._tls.note_attempt(address, problem)
-                raise ChannelError(problem) from error
+                raise ChannelError(f"can't connect to {address} with TLS: {why}") from error
         else:
-            self._tls.note_attempt(address)
             if address in self._plain:
                 self._plain.remove(address)
                 log.info("the connection to %s now uses TLS", address)

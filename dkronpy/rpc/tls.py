@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ssl
-import time
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -177,8 +176,6 @@ def websocket_handler(serve: Callable[[web.WebSocketResponse], Awaitable[None]],
 
 NO_CERTIFICATE = 403
 """The HTTP status for clients without a certificate."""
-RECENT = 8.0
-"""Seconds for which a failed connection counts as a fault. If it is still needed, the next attempt comes earlier."""
 
 
 class Tls(Renewed[Credentials]):
@@ -191,8 +188,6 @@ class Tls(Renewed[Credentials]):
         """Raises BadCertificate."""
         super().__init__("RPC", files.read, lambda: check(files), now)
         self.optional = optional
-        self._unreached: dict[str, tuple[str, float]] = {}
-        """Peers that could not be reached with TLS, by address: the last error and its time."""
 
     @property
     def accepting(self) -> ssl.SSLContext:
@@ -214,20 +209,6 @@ class Tls(Renewed[Credentials]):
         return web.json_response(
             {"error": "only nodes with a certificate of this cluster are allowed"}, status=NO_CERTIFICATE
         )
-
-    def note_attempt(self, address: str, problem: str | None = None) -> None:
-        """Record that a peer was reached, or the problem that prevented it."""
-        now = time.monotonic()
-        self._unreached = {
-            peer: seen for peer, seen in self._unreached.items() if peer != address and now - seen[1] < RECENT
-        }
-        if problem is not None:
-            self._unreached[address] = problem, now
-
-    def faults(self) -> list[str]:
-        """Return what keeps this node from connecting to others."""
-        now = time.monotonic()
-        return super().faults() + [problem for problem, at in self._unreached.values() if now - at < RECENT]
 
     def warnings(self) -> list[str]:
         warnings = super().warnings()

@@ -8,7 +8,8 @@ from pathlib import Path
 from types import ModuleType
 from typing import Final
 
-from dkronpy.agent.watchdog import alarms, standstill, watchdog
+from dkronpy.agent import status
+from dkronpy.agent.watchdog import alarms, inquiry, standstill, watchdog
 from dkronpy.cli.main import main
 from dkronpy.leader import leader
 from dkronpy.planning.board import Board
@@ -19,6 +20,8 @@ LASTING: Final = 10.0
 """Seconds after which a standstill is reported. A change of leader takes less, too."""
 WAITS: Final[dict[ModuleType, dict[str, float]]] = {
     alarms: {"OVER": 2.0, "LASTING": 3.0, "HISTORY_AWAY": 3.0},
+    inquiry: {"ROUND": 1.0},
+    status: {"DISK_INTERVAL": 0.5},
     standstill: {"LASTING": LASTING, "OBJECTION": 5.0, "TAKE_OVER": 60.0, "AGAIN": 2.0, "OVER": 2.0},
     watchdog: {
         "HEARTBEAT_INTERVAL": 0.5,

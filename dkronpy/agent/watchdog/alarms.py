@@ -4,14 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import shutil
 from collections.abc import Callable, Collection, Coroutine, Iterable, Mapping, Sequence
-from pathlib import Path
 from typing import Any, Final
 
 import msgspec
 
-from dkronpy.agent.status import Faults
 from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.model.job import Job
@@ -34,7 +31,7 @@ log = logging.getLogger(__name__)
 OVER: Final = 60.0
 """Seconds for which a fault must be gone before its alarm ends, so that a fault that comes and goes is one alarm."""
 GONE: Final = 3600.0
-"""Seconds after which the leader ends the alarms of a server that is gone. It can't say any more whether they hold."""
+"""Seconds after which the leader ends the alarms of a node that is gone. It can't say any more whether they hold."""
 WITHIN: Final = 10.0
 """Seconds that a write of an alarm may take."""
 
@@ -56,9 +53,9 @@ class Fault(msgspec.Struct, frozen=True):
 
 
 class AlarmKeeper:
-    """Keeps the alarms of one server, `name`. Each alarm belongs to the server that raised it. Those of `led` kinds
-    always belong to the leader, because only the leader can notice the fault. The kind is the part of an alarm's name
-    before the slash.
+    """Keeps the alarms of one server, `name`. For most kinds of alarms one server is `in_charge`, usually the leader.
+    That function says whether this one is, or returns None if each alarm belongs to the server that raised it. The kind
+    is the part of an alarm's name before the slash.
 
     `leading` says whether this server leads, `alive` returns the nodes that are alive, and `now` ns since the epoch."""
 
@@ -68,7 +65,7 @@ class AlarmKeeper:
         alarms: Alarms,
         mirror: Mirror,
         *,
-        led: Collection[str],
+        in_charge: Callable[[str], bool | None],
         leading: Callable[[], bool],
         alive: Callable[[], Collection[str]],
         now: Callable[[], int],
@@ -76,7 +73,7 @@ class AlarmKeeper:
         self._name = name
         self._alarms = alarms
         self._mirror = mirror
-        self._led = led
+        self._in_charge = in_charge
         self._leading = leading
         self._alive = alive
         self._now = now
@@ -88,18 +85,19 @@ class AlarmKeeper:
         """Why the last check could not write an alarm; None if it could, or had nothing to write."""
         self._failure: str | None = None
 
-    async def check(self, faults: Mapping[str, Fault], clock: float) -> None:
-        """Raise and end alarms. `faults` has the current faults by the alarm's name, `clock` is monotonic."""
+    async def check(self, faults: Mapping[str, Fault], clock: float, unsure: Collection[str] = ()) -> None:
+        """Raise and end alarms. `faults` has the current faults by the alarm's name, `clock` is monotonic. Alarms whose
+        fault this server is `unsure` of stay open."""
         self._since = {name: self._since.get(name, clock) for name in faults}
         self._failure = None
         leading = self._leading()
         for name, fault in faults.items():
             lasted = clock - self._since[name]
-            if lasted >= fault.patience and (leading or not self._of_leader(name)):
+            if lasted >= fault.patience and self._in_charge(_kind(name)) is not False:
                 await self._raise(name, fault, lasted)
         over: dict[str, float] = {}
         for name, alarm in self._mirror.open_alarms.items():
-            if name in faults or not (wait := self._until_end(name, alarm, leading)):
+            if name in faults or name in unsure or not (wait := self._until_end(name, alarm, leading)):
                 continue
             over[name] = self._over.get(name, clock)
             if clock - over[name] >= wait:
@@ -109,13 +107,12 @@ class AlarmKeeper:
         self._over = over
         self.unwritten = self._failure
 
-    def _of_leader(self, name: str) -> bool:
-        return name.partition("/")[0] in self._led
-
     def _until_end(self, name: str, alarm: Alarm, leading: bool) -> float:
         """Return after how many seconds without the fault this server ends an alarm; 0 if it is not up to this one."""
-        if self._of_leader(name):
-            return OVER if leading else 0.0
+        kind, _, of = name.partition("/")
+        if (in_charge := self._in_charge(kind)) is not None:
+            may_return = of and kind not in OF_LEADER and of not in self._alive()
+            return 0.0 if not in_charge else GONE if may_return else OVER
         if alarm.by == self._name:
             return OVER
         return GONE if leading and alarm.by not in self._alive() else 0.0
@@ -133,7 +130,7 @@ class AlarmKeeper:
             return None
         if kind == "node":
             return Unrepaired.DRAINED if of in self._mirror.drains else Unrepaired.REMOVED
-        return Unrepaired.GONE if self._of_leader(name) else Unrepaired.LONG_GONE
+        return Unrepaired.GONE if kind in OF_LEADER else Unrepaired.LONG_GONE
 
     async def _raise(self, name: str, fault: Fault, lasted: float) -> None:
         raised = self._mirror.open_alarms.get(name)
@@ -154,6 +151,10 @@ class AlarmKeeper:
             self._failure = str(error) or "the store does not answer"
 
 
+def _kind(alarm: str) -> str:
+    return alarm.partition("/")[0]
+
+
 # ---- The messages of faults. `docs/notifications.md` lists the alarms.
 
 LASTING: Final = 300.0
@@ -163,8 +164,6 @@ OUT_OF_TOUCH: Final = 60.0
 STUCK: Final = 120.0
 DEFERRED: Final = 900.0
 """Mail servers may defer the first message of a new sender for some minutes."""
-FREE_SHARE, FREE_BYTES = 0.05, 5 << 30
-"""A disk is nearly full if less than this share and fewer than these bytes are free."""
 CLOCK_OFF: Final = 2.0
 """By how many seconds the clock of a node may be off, as for the leader's log."""
 LONG_PAUSE: Final = 86400 * SECOND
@@ -181,36 +180,6 @@ OF_LEADER: Final = frozenset(
     {"channel", "history", "node", "node-clock", "pause", "server", "standby", "switch", UNTAGGED}
 )
 """The kinds of alarms that only the leader raises."""
-
-
-def server_faults(name: str, faults: Faults, expiring: Sequence[str], data_dir: Path) -> dict[str, Fault]:
-    """Return the faults of one server: those in `faults` that don't concern the whole cluster, certificates that are
-    `expiring`, and a disk that is nearly full."""
-    by_kind = {
-        "runner": (f"{name} can't start jobs", faults.get("runner", ())),
-        "clock": (f"{name} can't lead, because its clock is wrong", faults.get("clock", ())),
-        "certificates": (f"{name} has a problem with its certificates", (*faults.get("certificates", ()), *expiring)),
-        "disk": (f"The disk of {name} is nearly full", _full_disk(data_dir)),
-    }
-    return {
-        f"{kind}/{name}": Fault(f"{title}.", _sentences(texts), LASTING)
-        for kind, (title, texts) in by_kind.items()
-        if texts
-    }
-
-
-def _full_disk(data_dir: Path) -> list[str]:
-    """Return what to say about the disk if it is nearly full."""
-    try:
-        usage = shutil.disk_usage(data_dir)
-    except OSError:  # whatever needs the directory reports that
-        return []
-    if usage.free >= FREE_BYTES or usage.free >= usage.total * FREE_SHARE:
-        return []
-    return [
-        f"{usage.free >> 20} MB are free where {data_dir} is",
-        "Without space, no job can be changed or started there. Free some space, or keep less history (retention-…)",
-    ]
 
 
 def cluster_faults(
@@ -270,10 +239,10 @@ def standby_faults(pairing: Pairing) -> dict[str, Fault]:
         )
     elif pairing.trouble:
         title = "This standby is not following the other cluster." if pairing.standby else "The standby is not ready."
-        faults["standby/link"] = Fault(title, _sentences([pairing.trouble]), OUT_OF_TOUCH, live=True)
+        faults["standby/link"] = Fault(title, sentences([pairing.trouble]), OUT_OF_TOUCH, live=True)
     if pairing.missing:
         faults["standby/missing"] = Fault(
-            "This standby lacks something that jobs need.", _sentences(pairing.missing), LASTING, live=True
+            "This standby lacks something that jobs need.", sentences(pairing.missing), LASTING, live=True
         )
     return faults
 
@@ -288,7 +257,7 @@ def switch_faults(moves: Iterable[tuple[Job, Move]]) -> dict[str, Fault]:
     if not stuck:
         return {}
     advice = "Their fires wait. If that can't be repaired, end the switch with --by-hand and --done."
-    details = f"{_sentences(stuck[:_NAMED])} {advice}"
+    details = f"{sentences(stuck[:_NAMED])} {advice}"
     return {"switch": Fault("Jobs are stuck between two schedulers.", details, STUCK, live=True)}
 
 
@@ -312,7 +281,7 @@ def failing_channels(notifications: Iterable[Notification]) -> dict[str, Fault]:
 def _channel_fails(channel: str, errors: Mapping[str, str]) -> Fault:
     return Fault(
         f"Messages to the channel {channel} fail.",
-        f"{_sentences([*errors.values()])} {_UNHEARD} To test the channel: dkron channel test {channel}",
+        f"{sentences([*errors.values()])} {_UNHEARD} To test the channel: dkron channel test {channel}",
         DEFERRED,
     )
 
@@ -320,10 +289,10 @@ def _channel_fails(channel: str, errors: Mapping[str, str]) -> Fault:
 def _owners_fail(errors: Mapping[str, str]) -> Fault:
     """Return what to say about the owners with these addresses. The title names none of them, because people who may
     not see their jobs can read it."""
-    addresses = _some([one_line(address, 100) for address in errors])
+    addresses = some([one_line(address, 100) for address in errors])
     return Fault(
         "Messages to owners of jobs fail.",
-        f"They are for {addresses}. {_sentences([*errors.values()][-1:])} {_UNHEARD} "
+        f"They are for {addresses}. {sentences([*errors.values()][-1:])} {_UNHEARD} "
         "To see which ones wait: dkron notification list",
         DEFERRED,
     )
@@ -331,7 +300,7 @@ def _owners_fail(errors: Mapping[str, str]) -> Fault:
 
 def overdue_fires(leader: str, fires: Mapping[str, int]) -> Fault:
     """Return the fault that the leader has not decided `fires` (ns), by job, for much too long."""
-    listed = _some([f"{name} ({_time(fires[name])})" for name in sorted(fires, key=lambda name: fires[name])])
+    listed = some([f"{name} ({_time(fires[name])})" for name in sorted(fires, key=lambda name: fires[name])])
     return Fault(
         f"{leader} leads, but does not start all jobs.",
         f"These were due more than two minutes ago: {listed}. "
@@ -343,7 +312,7 @@ def multiplied_jobs(names: Sequence[str]) -> Fault:
     """Return the fault that these jobs, which were made for a single node, run on several."""
     return Fault(
         "Jobs without tags now run more than once.",
-        f"The cluster has grown from one node, and every node runs them: {_some(names, _NAMED_UNTAGGED)}. "
+        f"The cluster has grown from one node, and every node runs them: {some(names, _NAMED_UNTAGGED)}. "
         'To run each on one server, enter "dkron cluster untagged one". '
         'To keep them on every node, enter "dkron cluster untagged all".',
         live=True,
@@ -364,12 +333,12 @@ def no_leader(*reasons: str) -> Fault:
     """Return the fault of a cluster in which nobody can lead."""
     return Fault(
         "No job starts.",
-        f"{_sentences(reasons)} Runs in flight continue. Check that the store is up, has free space, and can be "
+        f"{sentences(reasons)} Runs in flight continue. Check that the store is up, has free space, and can be "
         "reached from the servers.",
     )
 
 
-def _some(names: Sequence[str], most: int = _NAMED) -> str:
+def some(names: Sequence[str], most: int = _NAMED) -> str:
     """Return the first names, and how many more there are."""
     more = f" and {len(names) - most} more" if len(names) > most else ""
     return ", ".join(names[:most]) + more
@@ -380,5 +349,6 @@ def _time(ns: int) -> str:
     return rfc3339(ns - ns % SECOND)
 
 
-def _sentences(texts: Sequence[str]) -> str:
+def sentences(texts: Sequence[str]) -> str:
+    """Return clauses as sentences."""
     return " ".join(map(sentence, texts))

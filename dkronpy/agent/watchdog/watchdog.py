@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -23,11 +24,12 @@ from dkronpy.agent.watchdog.alarms import (
     failing_channels,
     no_leader,
     overdue_fires,
-    server_faults,
     standby_faults,
     switch_faults,
 )
 from dkronpy.agent.watchdog.growth import GrowthWatcher, was_alone
+from dkronpy.agent.watchdog.inquiry import Inquiry
+from dkronpy.agent.watchdog.node_faults import KINDS, node_faults
 from dkronpy.agent.watchdog.standstill import Standstill, StandstillReporter
 from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.mirror import Mirror, Versioned
@@ -38,11 +40,13 @@ from dkronpy.leader.notifier import Send
 from dkronpy.metrics import Metrics
 from dkronpy.model.job import Job, JobState
 from dkronpy.model.member import Member
+from dkronpy.model.notification import node_of_alarm
 from dkronpy.model.records import Cursor
 from dkronpy.model.units import SECOND
 from dkronpy.planning.backlog import is_decided
 from dkronpy.planning.exclusions import Exclusions, among, early_fires
 from dkronpy.planning.fires import next_fire, readable_schedule
+from dkronpy.planning.oncall.silences import silent_until
 from dkronpy.tasks import needed
 from dkronpy.tls.outgoing import https_context
 
@@ -212,8 +216,8 @@ CALLED: Final = 90.0
 
 @dataclass(frozen=True)
 class Surroundings:
-    """What the watchdog of a server reads. `faults` returns what is wrong with this server, and `expiring` what will
-    soon be wrong with its certificates. `offsets` returns the seconds by which each node's clock is ahead of the
+    """What the watchdog of a server reads. `faults` returns what is wrong with this server, and `inquiry` knows that
+    of all nodes. `offsets` returns the seconds by which each node's clock is ahead of the
     leader's, and `now` the cluster's time in ns."""
 
     settings: Settings
@@ -225,7 +229,7 @@ class Surroundings:
     leader: Callable[[], str | None]
     leading: Callable[[], bool]
     faults: Callable[[], Faults]
-    expiring: Callable[[], Sequence[str]]
+    inquiry: Inquiry
     now: Callable[[], int]
 
 
@@ -247,7 +251,7 @@ class Watchdog:
             self._name,
             alarms,
             around.mirror,
-            led=OF_LEADER,
+            in_charge=self._in_charge,
             leading=around.leading,
             alive=lambda: self._alive(servers=False),
             now=around.now,
@@ -270,6 +274,8 @@ class Watchdog:
             leading=around.leading,
             alone_before=was_alone(around.settings.backend, around.settings.data_dir),
         )
+        self.warnings: list[str] = []
+        """The titles of the other nodes' faults, also of those that are no alarms yet."""
         self._epoch = 0
         self._commit = 0
         self._committed = 0.0
@@ -285,6 +291,7 @@ class Watchdog:
         self._growth.start()
         async with asyncio.TaskGroup() as group:
             needed(group, self._check_fires(), "the check for overdue fires")
+            needed(group, self._around.inquiry.run(), "the questions to the nodes")
             needed(group, self._keep_alarms(), "the alarms")
             needed(group, self._report_standstills(), "the report of standstills")
             if url := self._around.settings.heartbeat_url:
@@ -315,9 +322,15 @@ class Watchdog:
 
     async def _keep_alarms(self) -> None:
         while True:
+            of_nodes = self._of_nodes()
+            self.warnings = [
+                fault.title
+                for name, fault in of_nodes.items()
+                if fault.patience < math.inf and node_of_alarm(name) != self._name
+            ]
             if self._around.mirror.healthy:
                 await self._growth.record(time.monotonic())
-                await self._keeper.check(self._faults(), time.monotonic())
+                await self._keeper.check(of_nodes | self._faults(), time.monotonic(), self._unsure())
             await asyncio.sleep(INTERVAL)
 
     async def _report_standstills(self) -> None:
@@ -326,11 +339,10 @@ class Watchdog:
             await asyncio.sleep(INTERVAL)
 
     def _faults(self) -> dict[str, Fault]:
-        """Return the current faults by the name of their alarm."""
+        """Return the current faults of the cluster, by the name of their alarm."""
         around = self._around
         lead, mirror = around.metrics.lead, around.mirror
-        faults = server_faults(self._name, around.faults(), around.expiring(), around.settings.data_dir)
-        faults |= cluster_faults(
+        faults = cluster_faults(
             around.nodes(),
             mirror.drains.keys(),
             around.offsets(),
@@ -375,6 +387,37 @@ class Watchdog:
     def _idle(self) -> bool:
         """Whether the leader has not committed anything for a while."""
         return time.monotonic() - self._committed > IDLE
+
+    # ---- the nodes
+
+    def _of_nodes(self) -> dict[str, Fault]:
+        """Return the current faults of all nodes, by the name of their alarm."""
+        mirror, now = self._around.mirror, self._around.now()
+        told = {node: faults for node, faults in self._around.inquiry.faults().items() if faults}
+        silences = [one.value for one in mirror.silences.values() if silent_until(one.value, now) is not None]
+        general = [silence for silence in silences if silence.nodes and not silence.channels]
+        silenced = {node for node in told if any(silence.covers("", (node,), "") for silence in general)}
+        return node_faults(told, mirror.open_alarms, silenced)
+
+    def _unsure(self) -> set[str]:
+        """Return the alarms about nodes that have not answered yet, and those that old servers keep themselves."""
+        inquiry = self._around.inquiry
+        unasked, unheard = inquiry.unasked(), inquiry.unheard()
+        unsure: set[str] = set()
+        for name, alarm in self._around.mirror.open_alarms.items():
+            kind, _, node = name.partition("/")
+            waits = node in unheard if node else bool(unasked)
+            if kind in KINDS and (waits or (node == alarm.by and inquiry.is_old(node))):
+                unsure.add(name)
+        return unsure
+
+    def _in_charge(self, kind: str) -> bool | None:
+        """Return whether this server raises and ends this kind of alarm; None if any server may. A leader of 0.2.0 asks
+        no nodes, so the first newer server stands in for it."""
+        around = self._around
+        if kind in KINDS and around.inquiry.is_old(around.leader() or ""):
+            return self._name == min(name for name in self._alive(servers=True) if not around.inquiry.is_old(name))
+        return around.leading() if kind in KINDS or kind in OF_LEADER else None
 
     # ---- others
 

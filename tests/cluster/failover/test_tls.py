@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import json
 import signal
 import ssl
 import time
@@ -29,14 +28,6 @@ def probe(node: ClusterNode, scheme: str = "http") -> str:
     anybody.check_hostname, anybody.verify_mode = False, ssl.CERT_NONE
     with urllib.request.urlopen(f"{scheme}://{HOST}:{node.rpc_port}/hello", timeout=30, context=anybody) as answer:
         return answer.read().decode()
-
-
-def issues(server: ClusterNode) -> list[str]:
-    """Return the issues that a server reports."""
-    try:
-        return server.call("GET", "/health").get("issues", [])
-    except urllib.error.HTTPError as error:
-        return json.load(error)["issues"]
 
 
 def restart(cluster: Cluster, node: ClusterNode) -> None:
@@ -94,8 +85,8 @@ def test_nodes_talk_over_tls(make_cluster: Callable[..., Cluster], tmp_path: Pat
     stranger = ClusterNode(tmp_path, "plain", [f"--encrypt={KEY}"], server=False)
     try:
         stranger.start([node.gossip_addr for node in cluster.nodes])
-        told = f"can't connect to {HOST}:{stranger.rpc_port} with TLS: it does not speak TLS"
-        until(lambda: told in issues(cluster.wait_for_leader()), 60, "the leader can't reach a node without TLS")
+        told, leader = "The node plain is alive, but can't be reached.", cluster.wait_for_leader()
+        until(lambda: told in leader.call("GET", "/health").get("warnings", []), 60, "the leader warns, and is healthy")
         assert not (stranger.folder / "data" / "spool" / "epoch").exists()
     finally:
         stranger.clean_up()

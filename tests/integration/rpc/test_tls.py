@@ -4,7 +4,6 @@ runs."""
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import ssl
 from collections.abc import AsyncGenerator
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -78,19 +77,12 @@ async def test_rejects_peers_without_such_a_certificate(tmp_path: Path) -> None:
             await greeted(address, tls_of(tmp_path))
 
 
-async def test_a_failed_tls_connection_is_reported_for_a_minute(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_a_peer_without_tls_is_no_fault_of_this_node(tmp_path: Path) -> None:
     make_certificates(tmp_path)
-    now = 0.0
-    monkeypatch.setattr("dkronpy.rpc.tls.time.monotonic", lambda: now)
     tls = tls_of(tmp_path)
-    async with node(None) as plain, node(tls) as well:
-        for address in (plain, well, f"{HOST}:{free_port()}"):
-            with contextlib.suppress(ChannelError):
-                await greeted(address, tls)
-        assert tls.faults() == [f"can't connect to {plain} with TLS: it does not speak TLS"]
-    now = 60.0
+    async with node(None) as plain:
+        with pytest.raises(ChannelError, match="with TLS: it does not speak TLS"):
+            await greeted(plain, tls)
     assert tls.faults() == []
 
 

@@ -49,7 +49,7 @@ class World:
             name,
             Alarms(store, mirror, self.now),
             mirror,
-            led=OF_LEADER,
+            in_charge=lambda kind: self.leader == name if kind in OF_LEADER or kind == "runner" else None,
             leading=lambda: self.leader == name,
             alive=lambda: self.alive,
             now=self.now,

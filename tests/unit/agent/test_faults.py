@@ -2,58 +2,19 @@
 
 from __future__ import annotations
 
-import shutil
-from pathlib import Path
-from types import SimpleNamespace
 from typing import Any
 
-import pytest
-
-from dkronpy.agent.watchdog.alarms import LONG_PAUSE, cluster_faults, failing_channels, overdue_fires, server_faults
+from dkronpy.agent.watchdog.alarms import LONG_PAUSE, cluster_faults, failing_channels, overdue_fires
 from dkronpy.model.member import Member, MemberStatus
 from dkronpy.model.notification import Notification
 from dkronpy.model.records import Pause
 
-GB = 1 << 30
 NOW = 1_800_000_000 * 10**9
-
-
-@pytest.fixture(autouse=True)
-def disk(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
-    usage = SimpleNamespace(total=100 * GB, free=50 * GB)
-    monkeypatch.setattr(shutil, "disk_usage", lambda _: usage)
-    return usage
-
-
-def of_server(**faults: list[str]) -> dict[str, str]:
-    found = server_faults("s1", faults, faults.pop("expiring", []), Path("/data"))
-    return {name: fault.text for name, fault in found.items()}
 
 
 def of_cluster(**changes: Any) -> dict[str, str]:
     given: dict[str, Any] = {"nodes": [], "drained": (), "offsets": {}, "history_away": 0.0, "pause": None, "now": NOW}
     return {name: fault.text for name, fault in cluster_faults(**{**given, **changes}).items()}
-
-
-@pytest.mark.parametrize(("total", "free", "full"), [(100, 4, True), (100, 6, False), (1000, 10, False), (8, 1, False)])
-def test_a_disk_is_full_by_share_and_size(disk: SimpleNamespace, total: int, free: int, *, full: bool) -> None:
-    disk.total, disk.free = total * GB, free * GB
-    assert set(of_server()) == ({"disk/s1"} if full else set())
-
-
-def test_the_faults_of_a_server() -> None:
-    assert of_server(leader=["x"], store=["y"], lead=["z"]) == {}, "these concern the whole cluster"
-    assert of_server(
-        clock=["its clock is 3.0 s ahead: set it"],
-        expiring=["the RPC certificate /a.pem expires on 2027-01-01: renew it"],
-        runner=["it can't be started"],
-    ) == {
-        "clock/s1": "s1 can't lead, because its clock is wrong. Its clock is 3.0 s ahead: set it.",
-        "certificates/s1": (
-            "s1 has a problem with its certificates. The RPC certificate /a.pem expires on 2027-01-01: renew it."
-        ),
-        "runner/s1": "s1 can't start jobs. It can't be started.",
-    }
 
 
 def test_only_nodes_that_vanished_are_gone() -> None:

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.agent.watchdog.alarms import OF_LEADER, AlarmKeeper
+from dkronpy.agent.watchdog.alarms import AlarmKeeper
 from dkronpy.agent.watchdog.growth import SETTLED, GrowthWatcher, was_alone
 from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.jobs import Jobs
@@ -39,7 +39,13 @@ class World:
         self.nodes = [FIRST]
         self.clock = 0.0
         self.keeper = AlarmKeeper(
-            "n1", self.alarms, mirror, led=OF_LEADER, leading=lambda: True, alive=lambda: {"n1"}, now=self.now
+            "n1",
+            self.alarms,
+            mirror,
+            in_charge=lambda _: True,
+            leading=lambda: True,
+            alive=lambda: {"n1"},
+            now=self.now,
         )
         self.watcher: GrowthWatcher
 

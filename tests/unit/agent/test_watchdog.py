@@ -37,7 +37,7 @@ class World:
             leader=lambda: self.leader,
             leading=lambda: self.leader == "s1",
             faults=lambda: self.faults,
-            expiring=list,
+            inquiry=cast(Any, None),
             now=lambda: NOW,
         )
         self.metrics = metrics

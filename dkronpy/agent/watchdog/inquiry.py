@@ -1,0 +1,149 @@
+"""How the faults of every node reach the servers: each server asks the nodes in turn.
+
+The question has its own lane. So a node can answer without a session, a runner or room on its disk, and a node that
+can't be asked at all is noticed, too."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Final
+
+import msgspec
+from aiohttp import ClientError, WSServerHandshakeError, web
+
+from dkronpy.agent.status import Faults
+from dkronpy.model.member import Member
+from dkronpy.notify.message import one_line
+from dkronpy.rpc.channel import MAX_FRAME, ChannelError, Keys, answer, one_by_one
+from dkronpy.rpc.dialer import Dialer
+from dkronpy.rpc.tls import Handler, websocket_handler
+
+log = logging.getLogger(__name__)
+
+# ---- The lane.
+
+PATH: Final = "/lanes/faults"
+KIND: Final = "faults"
+WITHIN: Final = 5.0
+"""Seconds that a node has to answer."""
+MOST: Final = 5
+"""How many messages a node tells about one kind of fault."""
+LONGEST: Final = 500
+"""Characters of a message."""
+
+
+def in_short(faults: Faults) -> Faults:
+    """Return the kinds that have faults, with as much of their messages as fits into an alarm."""
+    return {
+        kind: [one_line(text, LONGEST) for text in texts[:MOST]]
+        + ([f"there are {len(texts) - MOST} more in its log"] if len(texts) > MOST else [])
+        for kind, texts in faults.items()
+        if texts
+    }
+
+
+def handler(name: str, keys: Keys, faults: Callable[[], Faults]) -> Handler:
+    """Return the handler of `PATH` for the node with this name."""
+
+    async def serve(socket: web.WebSocketResponse) -> None:
+        try:
+            channel = await answer(socket, KIND, name, keys, None)
+            async with asyncio.timeout(WITHIN), one_by_one(channel) as requests:
+                async for _ in requests:
+                    channel.send(in_short(faults()))
+        except (ChannelError, OSError) as error:
+            log.debug("a connection about faults has ended: %s", error)
+
+    return websocket_handler(serve, max_msg_size=MAX_FRAME)
+
+
+async def ask(dialer: Dialer, name: str, keys: Keys, node: Member) -> Faults | None:
+    """Return a node's faults, or None if its release can't tell. `name` is this server. Raises ConnectionError."""
+    address, reply = node.tags["rpc_addr"], dict[str, list[str]]
+    try:
+        async with asyncio.timeout(WITHIN):
+            return await dialer.ask(
+                node.name, address, PATH, None, kind=KIND, node=name, keys=keys, reply=reply, longest=MAX_FRAME
+            )
+    except (ChannelError, ClientError, OSError) as error:
+        if isinstance(error, WSServerHandshakeError) and error.status == 404:
+            return None
+        raise ConnectionError(str(error) or f"{address} does not answer within {WITHIN:.0f} s") from error
+
+
+# ---- What a server knows of the nodes.
+
+ROUND: Final = 10.0
+"""Seconds between two questions to a node, unless there are too many nodes for that."""
+PAUSE: Final = 0.1
+"""Seconds between any two questions. So the cost does not grow beyond 100 nodes, and 1,000 take 100 s."""
+
+
+class NodeAnswer(msgspec.Struct, frozen=True):
+    """The `faults` that a node has last told; None if it has told none. `failures` counts the questions since then, and
+    `error` says why the newest one failed."""
+
+    faults: Faults | None = None
+    failures: int = 0
+    error: str = ""
+
+
+class Inquiry:
+    """Asks the living `nodes` for the server `name`, whose own faults are `own`."""
+
+    def __init__(
+        self,
+        name: str,
+        nodes: Callable[[], Sequence[Member]],
+        own: Callable[[], Faults],
+        ask: Callable[[Member], Awaitable[Faults | None]],
+    ) -> None:
+        self._name = name
+        self._nodes = nodes
+        self._own = own
+        self._ask = ask
+        self._answers: dict[str, NodeAnswer] = {}
+
+    async def run(self) -> None:
+        """Ask until cancelled. A node that hangs holds up no other."""
+        async with asyncio.TaskGroup() as group:
+            while True:
+                others = self._others()
+                self._answers = {name: self._answers[name] for name in self._answers.keys() & others}
+                for node in others.values():
+                    group.create_task(self._hear(node), name=f"ask {node.name} for its faults")
+                    await asyncio.sleep(PAUSE)
+                await asyncio.sleep(max(ROUND - PAUSE * len(others), 0))
+
+    async def _hear(self, node: Member) -> None:
+        try:
+            self._answers[node.name] = NodeAnswer(await self._ask(node))
+        except ConnectionError as error:
+            last = self._answers.get(node.name, NodeAnswer())
+            self._answers[node.name] = NodeAnswer(last.faults, last.failures + 1, str(error))
+
+    def faults(self) -> dict[str, Faults]:
+        """Return the faults of the living nodes, by name. One failed question is none: the node may be starting."""
+        faults = {self._name: in_short(self._own())}
+        for name in self._answers.keys() & self._others():
+            last = self._answers[name]
+            unreachable = {"unreachable": [f"{self._name} has tried: {last.error}"]} if last.failures > 1 else {}
+            faults[name] = {**(last.faults or {}), **unreachable}
+        return faults
+
+    def unasked(self) -> set[str]:
+        """Return the living nodes that have neither answered nor failed to."""
+        return self._others().keys() - self._answers.keys()
+
+    def unheard(self) -> set[str]:
+        """Return the living nodes that have not answered yet."""
+        return self.unasked() | {name for name, last in self._answers.items() if last.faults is None and last.failures}
+
+    def is_old(self, node: str) -> bool:
+        """Whether a node's release can't tell its faults: up to 0.2.0."""
+        return self._answers.get(node) == NodeAnswer()
+
+    def _others(self) -> dict[str, Member]:
+        return {node.name: node for node in self._nodes() if node.alive and node.name != self._name}

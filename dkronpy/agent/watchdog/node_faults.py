@@ -1,0 +1,104 @@
+"""The faults that any node can have, and how they become few alarms.
+
+To add a kind, give it a row in `KINDS`, return its messages under that name from `Agent._faults` (if it makes a server
+unhealthy) or `Agent._risks`, and word its end in `notify/faults.py`."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Mapping
+from typing import Final
+
+import msgspec
+from msgspec.structs import replace
+
+from dkronpy.agent.status import Faults
+from dkronpy.agent.watchdog import alarms
+from dkronpy.agent.watchdog.alarms import Fault, sentences, some
+
+
+class FaultKind(msgspec.Struct, frozen=True):
+    """The titles of an alarm about `one` node and about `several`. `advice` follows the node's own messages. If the
+    node also has the kind `cause`, that alarm tells of both. If more than `few` nodes have the fault, they share one
+    alarm, whose name is the kind."""
+
+    one: str
+    several: str
+    advice: str = ""
+    cause: str = ""
+    few: int = 3
+
+
+KINDS: Final = {
+    "activity-log": FaultKind(
+        "{node} can't write its activity log",
+        "Several servers can't write their activity logs",
+        "Repair that before the server stops, or the log will lack these acts",
+        cause="disk",
+    ),
+    "certificates": FaultKind(
+        "{node} has a problem with its certificates", "Several nodes have a problem with their certificates"
+    ),
+    "clock": FaultKind(
+        "{node} can't lead, because its clock is wrong", "Several servers can't lead, because their clocks are wrong"
+    ),
+    "configuration": FaultKind(
+        "The new configuration of {node} is invalid",
+        "The new configuration of several nodes is invalid",
+        "The old one stays in use, but the agent would not start again. Correct it, and send HUP",
+    ),
+    "disk": FaultKind(
+        "The disk of {node} is nearly full",
+        "The disks of several nodes are nearly full",
+        "Without space, no job starts there. Free some space; on a server, you can keep less history (retention-…)",
+    ),
+    "job-dir": FaultKind(
+        "{node} can't apply its job directory",
+        "Several servers can't apply their job directories",
+        "Until that is repaired, these jobs stay as they were. To check the files: dkron config check DIRECTORY",
+        few=1,
+    ),
+    "runner": FaultKind(
+        "{node} can't start jobs",
+        "Several nodes can't start jobs",
+        "Check the machine's memory, its limit of processes, and the data directory",
+        cause="disk",
+    ),
+    "unreachable": FaultKind(
+        "The node {node} is alive, but can't be reached",
+        "Several nodes are alive, but can't be reached",
+        "Without a connection, a node gets no runs. Check the firewall, its rpc-port and the certificates of both ends",
+    ),
+}
+"""By the part of the alarm's name before the slash. Other kinds that a node tells are left out."""
+
+_NAMED: Final = 20
+"""How many nodes a shared alarm names."""
+
+
+def node_faults(told: Mapping[str, Faults], raised: Collection[str], silenced: Collection[str]) -> dict[str, Fault]:
+    """Return the faults that the nodes have `told`, by the name of the alarm. `raised` are the open alarms.
+
+    A fault that another alarm tells of is never due. So it keeps an alarm that it already has, and does not have to
+    last anew when the other one ends. `silenced` nodes share no alarm, because a silence covers only their own."""
+    faults: dict[str, Fault] = {}
+    for kind, words in KINDS.items():
+        having = sorted(node for node in told if kind in told[node])
+        own = {node: _fault(node, kind, told[node]) for node in having}
+        counted = [node for node in having if words.cause not in told[node] and node not in silenced]
+        sharing = [node for node in counted if f"{kind}/{node}" not in raised]
+        if sharing and (len(counted) > words.few or kind in raised):
+            example = f"On {sharing[0]}: {own[sharing[0]].details}"
+            details = f"This concerns {some(sharing, _NAMED)}. {example}"
+            faults[kind] = Fault(f"{words.several}.", details, alarms.LASTING, live=True)
+            own |= {node: replace(own[node], patience=math.inf) for node in sharing}
+        faults |= {f"{kind}/{node}": fault for node, fault in own.items()}
+    return faults
+
+
+def _fault(node: str, kind: str, told: Faults) -> Fault:
+    words = KINDS[kind]
+    effects = [text for other, effect in KINDS.items() if effect.cause == kind for text in told.get(other, ())]
+    patience = math.inf if words.cause in told else alarms.LASTING
+    details = sentences([*told[kind], *effects, words.advice]).strip()
+    return Fault(f"{words.one.format(node=node)}.", details, patience, live=True)
