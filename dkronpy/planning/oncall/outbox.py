@@ -74,6 +74,11 @@ class Outbox:
         recent = (one for one in self.notifications.values() if one.ended >= since)
         return any(subject.name == job for notification in recent for subject in notification.subjects)
 
+    def limit_delays(self, channel: str, node: str, now: int) -> bool:
+        """Whether the news that jobs fail because this node is away waits for the channel's limit."""
+        delayed = (one for _, one in self._waiting((channel, ""), now) if not one.attempts and not one.digest)
+        return any(subject.outage.node == node for notification in delayed for subject in notification.subjects)
+
     def _put(self, id: str, notification: Notification | None) -> None:
         if notification is None:
             del self.notifications[id]
@@ -134,8 +139,9 @@ class Outbox:
     def _joinable(
         self, receiver: Receiver, subjects: Sequence[Subject], time: int, now: int
     ) -> tuple[str, Notification] | None:
-        """Return a notification that waits for the same reason as subjects that must wait until `time` (ns)."""
-        teams = {subject.team for subject in subjects}
+        """Return a notification that waits for the same reason as subjects that must wait until `time` (ns). What the
+        limit does not apply to joins none that may wait for the limit."""
+        teams = {subject.team for subject in subjects} if all(map(_is_limited, subjects)) else set[str]()
         for id, old in reversed(self._waiting(receiver, now)):
             if not old.attempts and (old.not_before == time or any(one.team in teams for one in old.subjects)):
                 return id, old
@@ -146,7 +152,7 @@ class Outbox:
         each of them is an incident."""
         listed = (*notification.subjects, *subjects)
         if len(listed) > MAX_SUBJECTS:
-            listed = tuple(sorted(listed, key=_gravity))
+            listed = tuple(sorted(listed, key=lambda subject: (subject.outage.of_job, _gravity(subject))))
         pages = [listed[start : start + MAX_SUBJECTS] for start in range(0, len(listed), MAX_SUBJECTS)]
         if not self.channel(notification.channel).keeps_incidents:
             notification, pages = replace(notification, more=notification.more + len(listed) - len(pages[0])), pages[:1]

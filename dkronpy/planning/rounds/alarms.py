@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.model.notification import Alarm, Occasion, Outage, Problem, Subject
-from dkronpy.model.units import DAY, MINUTE
+from dkronpy.model.units import DAY, MINUTE, SECOND
 from dkronpy.planning.board import Board
 from dkronpy.planning.oncall.agenda import Round
 from dkronpy.planning.oncall.causes import node_cause
@@ -71,9 +71,12 @@ def _tell_open(board: Board, round: Round, subject: Subject, channels: list[str]
     from_jobs = agenda.causes.failing.get(node_cause(outage.node), {})
     for channel in channels:
         told = reported.get((channel, subject.name, outage.since, 0), 0)
-        knows = max(told, from_jobs.get((channel, ""), 0))
+        indirectly = from_jobs.get((channel, ""), 0)
+        knows = told if indirectly and board.outbox.limit_delays(channel, outage.node, now) else max(told, indirectly)
         if (silence := agenda.silence_of(subject, channel, now)) is not None:
             yield silent_until(silence, now) or now + DAY
+        elif indirectly == round.began and not told:
+            yield now + SECOND  # only the end of this round shows whether the limit delays that message
         elif knows + DAY > now:
             yield knows + DAY
         else:
