@@ -20,7 +20,7 @@ from dkronpy.agent import leaving
 from dkronpy.agent.executors import Executors
 from dkronpy.agent.listening import Certificates, listen
 from dkronpy.agent.server import Server
-from dkronpy.agent.startup import StartError, check_port, join, lock, private_directory, statsd_sinks, tags_of
+from dkronpy.agent.startup import StartError, check_port, join, lock, private_directory, statsd_sinks, tags_of, writing
 from dkronpy.agent.status import Disk, Faults, Health, Systemd, log_node
 from dkronpy.agent.watchdog import inquiry, standstill
 from dkronpy.agent.watchdog.watchdog import Watchdog
@@ -264,12 +264,13 @@ class Agent:
             raise StartError(f"{error}; choose another --bind-addr if it is taken") from error
         stack.callback(self._gossip.close)
         self._announce()
-        if self._server is not None:
-            await self._server.open(stack, dialer, self._faults)
-        try:
-            await self._node.open()
-        except (RunnerError, OSError) as error:
-            raise StartError(f"the node can't start its runner in {settings.data_dir}: {error}") from error
+        with writing(settings.data_dir):
+            if self._server is not None:
+                await self._server.open(stack, dialer, self._faults)
+            try:
+                await self._node.open()
+            except (RunnerError, OSError) as error:
+                raise StartError(f"the node can't start its runner in {settings.data_dir}: {error}") from error
         stack.push_async_callback(self._node.close)
 
     async def serve(self) -> int:

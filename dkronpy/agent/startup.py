@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import fcntl
 import logging
 import os
 import socket
-from collections.abc import Sequence
+import tempfile
+from collections.abc import Generator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
-from typing import IO, Protocol
+from typing import IO, Final, Protocol
 
 from dkronpy import __version__
 from dkronpy.config import Address, Settings
@@ -28,25 +31,64 @@ log = logging.getLogger(__name__)
 
 # ---- The data directory and the ports.
 
+ROOM: Final = 4 << 20
+"""Bytes that are enough for all files of a new node."""
+FILES: Final = 32
+"""Inodes that are enough for them."""
+
 
 class StartError(Exception):
     """The node can't start. The message says how to fix it."""
 
 
-def private_directory(path: Path) -> None:
-    """Create the directory, readable only by its owner. Raises StartError."""
+@contextmanager
+def writing(data_dir: Path) -> Generator[None]:
+    """Raise StartError if the block can't write to the data directory. The parts of a node report a full disk in many
+    ways, so their errors only lead to a look at the disk."""
     try:
-        path.mkdir(mode=0o700, parents=True, exist_ok=True)
-        path.chmod(0o700)
-    except OSError as error:
+        yield
+    except (StartError, OSError) as error:
+        if fault := _disk_fault(data_dir):
+            raise StartError(
+                f"the disk of the data directory {data_dir} {fault}, or choose another with --data-dir ({error})"
+            ) from error
+        if isinstance(error, StartError):
+            raise
         raise StartError(
-            f"the data directory {path} can't be used: {error.strerror}; choose another with --data-dir"
+            f"the data directory {data_dir} can't be used: {error}; let this user write there, or choose another with "
+            "--data-dir"
         ) from error
 
 
+def _disk_fault(data_dir: Path) -> str:
+    """Return what is wrong with the disk of a directory that need not exist, and how to fix that; "" if nothing is."""
+    try:
+        place = next(path for path in (data_dir, *data_dir.absolute().parents) if path.is_dir())
+        disk = os.statvfs(place)
+        if disk.f_files and disk.f_favail < FILES and not disk.f_flag & os.ST_RDONLY:
+            return "has no free inodes: delete some files there"
+        with tempfile.TemporaryFile(dir=place) as probe:
+            os.posix_fallocate(probe.fileno(), 0, ROOM)
+    except OSError as error:
+        return {
+            errno.ENOSPC: "is full: free some space there",
+            errno.EDQUOT: "has no quota left for this user: free some space there, raise the quota",
+            errno.EROFS: "is read-only: mount it writable",
+        }.get(error.errno or 0, "")
+    return ""
+
+
+def private_directory(path: Path) -> None:
+    """Create the directory, readable only by its owner. Raises StartError."""
+    with writing(path):
+        path.mkdir(mode=0o700, parents=True, exist_ok=True)
+        path.chmod(0o700)
+
+
 def lock(data_dir: Path) -> IO[str]:
-    """Lock the data directory for this process. Raises StartError if another agent uses it."""
-    file = os.fdopen(os.open(data_dir / "lock", os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o600), "a+")
+    """Lock the data directory for this process. Raises StartError if another agent uses it, or it can't be written."""
+    with writing(data_dir):
+        file = os.fdopen(os.open(data_dir / "lock", os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o600), "a+")
     try:
         fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except OSError:
@@ -56,9 +98,11 @@ def lock(data_dir: Path) -> IO[str]:
         raise StartError(
             f"the data directory {data_dir} is in use by {owner}: stop it, or choose another with --data-dir"
         ) from None
-    file.truncate(0)
-    file.write(f"process {os.getpid()}")
-    file.flush()
+    try:
+        file.truncate(0)
+        os.write(file.fileno(), f"process {os.getpid()}".encode())
+    except OSError as error:  # the lock holds, and the other files may have room already
+        log.warning("can't note this process in %s: %s", data_dir / "lock", error.strerror)
     return file
 
 

@@ -146,7 +146,7 @@ def _start_runner(spool: Path) -> list[str]:
         check=False,
     )
     if done.returncode:
-        raise RunnerError(done.stderr.decode(errors="replace").strip())
+        raise RunnerError(done.stderr.decode(errors="replace").strip().rpartition("\n")[2])  # without a traceback
     return done.stdout.decode().split()
 
 
