@@ -6081,6 +6081,13 @@ components:
         memstats: {$ref: '#/components/schemas/Memory'}
         node: {type: string}
         scheduler_started: {type: integer, description: '1 on the leader, else 0.'}
+    Declined:
+      type: object
+      description: A node that had an order and never started it, and why.
+      required: [node, reason]
+      properties:
+        node: {type: string}
+        reason: {type: string}
     Difference:
       type: object
       description: The values of a field before and after a change.
@@ -6194,8 +6201,8 @@ components:
       description: An execution without its output.
       required: [id, job_name, started_at, finished_at, success, node_name, group, run_id, attempt, state, fire_time, decided_at, not_before,
         waited_for, reason, trigger, trigger_type, trigger_description, trigger_data, triggered_by, triggered_at, exit_code, error, ended_by,
-        epoch, output_size, output_sha256, cpu_seconds, max_memory, return_data, check, last_fire_time, count, replaced, env, concurrency_group,
-        parents, delay_seconds, external_id, earlier_run_id]
+        epoch, output_size, output_sha256, cpu_seconds, max_memory, return_data, check, last_fire_time, count, replaced, declined, env,
+        concurrency_group, parents, delay_seconds, external_id, earlier_run_id]
       properties:
         id: {type: string}
         job_name: {type: string}
@@ -6243,6 +6250,10 @@ components:
           type: array
           items: {type: string}
           description: States that a later result replaced.
+        declined:
+          type: array
+          items: {$ref: '#/components/schemas/Declined'}
+          description: The nodes that had this attempt before and could not start it, in that order.
         env:
           type: object
           additionalProperties: {type: string}

@@ -205,6 +205,13 @@ def parent_runs(runs: Iterable[ParentRun]) -> list[ParentRunShape]:
     return [ParentRunShape(run.job, run.group, str(run.group), time_or_null(run.at)) for run in runs]
 
 
+class DeclinedShape(msgspec.Struct, frozen=True, gc=False):
+    """A node that had an order and never started it, and why."""
+
+    node: str
+    reason: str
+
+
 class ExecutionShape(msgspec.Struct, frozen=True, gc=False):
     """One attempt of a run on one node."""
 
@@ -265,6 +272,8 @@ class ExecutionShape(msgspec.Struct, frozen=True, gc=False):
     """How many fires this record stands for."""
     replaced: tuple[str, ...]
     """States that a later result replaced."""
+    declined: list[DeclinedShape]
+    """The nodes that had this attempt before and could not start it, in that order."""
     env: dict[str, str]
     concurrency_group: str
     """The concurrency group in which the run holds a place."""
@@ -329,6 +338,7 @@ def execution_shape(execution: Execution, output: StoredOutput | None, *, with_o
         last_fire_time=time_or_null(execution.last),
         count=execution.count,
         replaced=execution.replaced,
+        declined=[DeclinedShape(each.node, each.reason) for each in execution.declined],
         env=execution.env,
         concurrency_group=execution.concurrency_group,
         parents=parent_runs(origin.parents),

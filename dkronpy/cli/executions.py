@@ -221,6 +221,7 @@ def show_execution(context: Context, arguments: Namespace) -> Exit:
             Field("Processor", "" if (cpu := execution.get("cpu_seconds")) is None else show_span(cpu)),
             Field("Memory", f"{peak / (1 << 20):.0f} MB" if (peak := execution.get("max_memory")) else ""),
             Field("Node", execution["node_name"]),
+            Field("Declined by", "\n".join(f"{one['node']}: {one['reason']}" for one in execution.get("declined", ()))),
             Field("Attempt", str(execution["attempt"] or "")),
             Field("Exit code", _exit_code(execution)),
             Field("Environment", pairs(execution["env"])),

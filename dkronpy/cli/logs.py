@@ -110,7 +110,11 @@ def follow_run(context: Context, job: str, group: int) -> Iterator[RunResult]:
         if not new:
             return
         note_execution(context, new[0])
-        follow(context, job, new[0]["id"])
+        try:
+            follow(context, job, new[0]["id"])
+        except NotFound:
+            if not _may_change_node(new[0]):
+                raise
         shown.add(new[0]["id"])
 
 
@@ -161,6 +165,11 @@ def _started(run: Iterable[Execution]) -> list[Execution]:
     return [execution for execution in run if execution["attempt"] and execution["state"] != "queued"]
 
 
+def _may_change_node(execution: Execution) -> bool:
+    """Whether its node may still decline it. The run then goes on elsewhere, under another id."""
+    return execution["state"] == "dispatched"
+
+
 def _on_several_nodes(run: Iterable[Execution]) -> bool:
     return sum(execution["attempt"] == 1 for execution in run) > 1
 
@@ -206,7 +215,8 @@ class _Lines:
                 watch.offset = chunk.offset + len(chunk.data)
                 self._write(watch, chunk.data)
         except NotFound:
-            self._context.note(f"dkron: {watch.execution['job_name']} {watch.execution['id']} was deleted")
+            if watch.offset or not _may_change_node(watch.execution):
+                self._context.note(f"dkron: {watch.execution['job_name']} {watch.execution['id']} was deleted")
 
     def _write(self, watch: _Watched, data: bytes) -> None:
         *lines, watch.rest = (watch.rest + data).split(b"\n")

@@ -346,6 +346,13 @@ class Day(TypedDict):
     failed_count: int
 
 
+class Declined(TypedDict):
+    """A node that had an order and never started it, and why."""
+
+    node: str
+    reason: str
+
+
 class Drill(TypedDict):
     """What a drill does."""
 
@@ -480,6 +487,8 @@ class Execution(TypedDict):
     """How many fires this record stands for."""
     replaced: list[str]
     """States that a later result replaced."""
+    declined: list[Declined]
+    """The nodes that had this attempt before and could not start it, in that order."""
     env: dict[str, str]
     concurrency_group: str
     """The concurrency group in which the run holds a place."""

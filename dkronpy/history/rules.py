@@ -65,7 +65,7 @@ def keeps(old: Execution, new: Execution) -> bool:
 def _is_incomplete(new: Execution, old: Execution) -> bool:
     """Whether a record only lacks details that another has. That happens after a change of leader, if the store had no
     room for them. The nodes report them again, but don't know who ended an execution."""
-    return new in (old.outline, msgspec.structs.replace(old, ended_by="", spool="", replaced=()))
+    return new in (old.outline, msgspec.structs.replace(old, ended_by="", spool="", replaced=(), declined=()))
 
 
 def replaces(new: State, old: State) -> bool:

@@ -11,10 +11,10 @@ from dataclasses import dataclass
 import msgspec
 
 from dkronpy.catalog.output_feed import OutputFeed
-from dkronpy.history.contract import History, HistoryError, HistoryFull, HistoryRejected
+from dkronpy.history.contract import History, HistoryError, HistoryFull, HistoryRejected, Query
 from dkronpy.model.execution import Execution, OutputChunk, State
-from dkronpy.model.order import Ended, Key
-from dkronpy.planning.results import MAX_ERROR, finished
+from dkronpy.model.order import Ended, Inventory, Key
+from dkronpy.planning.results import MAX_ERROR, finished, never_started
 
 log = logging.getLogger(__name__)
 
@@ -61,6 +61,7 @@ class HistoryWriter:
         """How much of the queue to write at once: less after a failure, in case the write was too much for the
         history."""
         self._late_reports: deque[Ended] = deque()
+        self._inventories: deque[tuple[str, Inventory, int]] = deque()
         self._wake = asyncio.Event()
         self._failure: HistoryError | None = None
         """Why the history can't be written at the moment."""
@@ -93,13 +94,18 @@ class HistoryWriter:
         self._late_reports.append(report)
         self._wake.set()
 
+    def add_inventory(self, node: str, inventory: Inventory, now: int) -> None:
+        """Record the executions as missed that were given up with this node until `now` (ns), but never started."""
+        self._inventories.append((node, inventory, now))
+        self._wake.set()
+
     async def run(self) -> None:
         """Write what is added, until cancelled."""
         delay = RETRY_FIRST
         while True:
             await self._wake.wait()
             self._wake.clear()
-            while self._queue or self._late_reports:
+            while self._queue or self._late_reports or self._inventories:
                 try:
                     if self._queue:
                         await self._write_batch()
@@ -108,6 +114,9 @@ class HistoryWriter:
                     while self._late_reports:
                         await self._write_late_report(self._late_reports[0])
                         self._late_reports.popleft()
+                    if self._inventories and not self._queue:  # it may hold losses
+                        await self._correct_losses(*self._inventories[0])
+                        self._inventories.popleft()
                 except HistoryError as error:
                     if self._failure is None:
                         log.warning("can't write to the history, trying again: %s", error)
@@ -181,6 +190,16 @@ class HistoryWriter:
         output = report.size if execution is None or tail is not None else 0
         self._stored(Stored((), [report.key], [(report.key, output)]))
         self._feed.grew(report.key)
+
+    async def _correct_losses(self, node: str, inventory: Inventory, at: int) -> None:
+        await self._history.catch_up()
+        query, cursor = Query(node=node, states=frozenset({State.LOST})), None
+        while True:
+            page = await self._history.query(query, limit=BATCH, cursor=cursor)
+            if missed := never_started(page.executions, inventory, at):
+                await self._write(missed, ())
+            if (cursor := page.cursor) is None:
+                return
 
 
 def _tail(report: Ended | None) -> OutputChunk | None:

@@ -29,6 +29,7 @@ from dkronpy.planning.board import Board
 from dkronpy.planning.counters import Folded
 from dkronpy.planning.oncall.outbox import Delivery
 from dkronpy.planning.plan import plan
+from dkronpy.planning.results import OUT_OF_CONTACT
 from dkronpy.planning.step import Dispatch, Step
 from dkronpy.reports.reporter import Reporter
 from dkronpy.runner.spool import CAP
@@ -193,6 +194,8 @@ class Leader:
             board.members = resources.members()
             board.drained = resources.mirror.drains.keys()
             sessions = self.sessions.current()
+            for node, inventory in board.inbox.inventories:
+                self._history.add_inventory(node, inventory, now)
             step = plan(board, now, self._committer.max_changes)
             if step is None:
                 wake_at = board.wake_at(now)
@@ -304,11 +307,10 @@ class Leader:
         """Give up the executions of nodes that have been out of contact for too long. By then, no order of theirs can
         start any more."""
         lost_after = self._resources.lost_after / 1e9
-        error = "its node was out of contact for too long: whether the execution ended is unknown"
         while True:
             for execution in self._board.ordered():
                 if self.sessions.missing_for(execution.node) > lost_after:
-                    self._board.inbox.lost.append((execution.key, error))
+                    self._board.inbox.lost.append((execution.key, OUT_OF_CONTACT))
                     self._wake.set()
             await asyncio.sleep(CHECK)
 

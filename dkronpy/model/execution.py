@@ -182,6 +182,13 @@ class Origin(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The parents' runs that started it."""
 
 
+class Declined(msgspec.Struct, frozen=True, gc=False):
+    """A node that had an order and never started it, and why."""
+
+    node: str
+    reason: str
+
+
 class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """One execution. Times in ns since the epoch.
 
@@ -250,6 +257,8 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The details of its `reason`, which `error` has in words. Releases up to 0.2.0 only write the words."""
     output_marks: bytes = b""
     """When the lines of its output were written, as encoded `OutputMarks`. Empty if that is unknown."""
+    declined: tuple[Declined, ...] = ()
+    """The nodes that had this attempt before `node` and could not start it, in that order."""
 
     @property
     def key(self) -> tuple[str, int, int, str]:
@@ -275,6 +284,7 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
             replaced=(),
             obstacle=None,
             output_marks=b"",
+            declined=(),
         )
 
     @property

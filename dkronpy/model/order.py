@@ -88,6 +88,13 @@ class Ended(msgspec.Struct, frozen=True, gc=False, tag="ended", array_like=True)
     """Why it failed, if its output names something that other jobs need, too: `db9 can't be reached`."""
     marks: bytes = b""
     """When the lines of the output were written, as encoded `OutputMarks`. Empty if that is unknown."""
+    unable: bool = False
+    """Whether a fault of the node, such as a full disk, has kept it from starting."""
+
+    @property
+    def declined(self) -> bool:
+        """Whether it certainly never started, for a reason that other nodes may not have."""
+        return self.refused or self.unable
 
 
 class ExecutionStatus(msgspec.Struct, frozen=True, gc=False, array_like=True):
@@ -178,6 +185,8 @@ class Inventory(msgspec.Struct, frozen=True, tag="inventory", array_like=True):
     """The executors of packages that are installed there."""
     takes_questions: bool = False
     """Whether the node can read a `QuestionPart`. Up to 0.2.0 it can't."""
+    fault: str = ""
+    """Why the node has no runner; empty if it has one. It starts nothing in this session, and ends it once it has."""
 
 
 class Rejected(msgspec.Struct, frozen=True, tag="refused", array_like=True):

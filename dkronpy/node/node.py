@@ -50,7 +50,7 @@ from dkronpy.node.answering import Answering
 from dkronpy.node.execution_report import ExecutionReport, without_tail
 from dkronpy.node.limits import Limits, refusal
 from dkronpy.node.runner_client import RunnerClient
-from dkronpy.runner.protocol import KNOWN, RunnerError
+from dkronpy.runner.protocol import KNOWN, UNWRITABLE, RunnerError
 from dkronpy.runner.spool import note_line, replace_file
 from dkronpy.tasks import needed
 
@@ -133,8 +133,10 @@ class Node:
         self._acks: set[Key] = set()
         self._wake_acks = asyncio.Event()
         self._runner_lost = asyncio.Event()
-        self.fault: str | None = None
-        """Why this node can't run jobs at the moment."""
+        self._no_runner = ""
+        """Why there is no runner at the moment."""
+        self._no_session = ""
+        """Why the last session could not begin."""
         self._executors: tuple[Description, ...] = ()
         self._answering = Answering(self._send, limits, self._has_lease)
 
@@ -142,6 +144,11 @@ class Node:
     def spool(self) -> str:
         """The spool's id."""
         return self._client.spool
+
+    @property
+    def fault(self) -> str | None:
+        """Why this node can't run jobs at the moment."""
+        return self._no_runner or self._no_session or None
 
     def in_flight(self) -> list[ExecutionStatus]:
         """Return the executions that have not ended."""
@@ -194,12 +201,14 @@ class Node:
             try:
                 await self._connect()
             except (RunnerError, OSError) as error:
-                self.fault = f"can't start a runner: {error}"
-                log.error("%s; trying again in %.1f s", self.fault, delay)
+                known, self._no_runner = self._no_runner, f"can't start a runner: {error}"
+                if not known:
+                    self._end_session()  # the next inventory tells the leader, so that orders go to other nodes
+                log.error("%s; trying again in %.1f s", self._no_runner, delay)
                 await asyncio.sleep(delay)
                 delay = min(delay * 2, RECONNECT_MAX)
             else:
-                self.fault = None
+                self._no_runner = ""
                 return
 
     async def end_executions(self) -> None:
@@ -240,8 +249,12 @@ class Node:
                 self._epoch,
             )
         if message.epoch > self._epoch:
-            replace_file(self._epoch_file, str(message.epoch))
-            self._epoch = message.epoch
+            try:
+                replace_file(self._epoch_file, str(message.epoch))
+            except OSError as error:
+                self._no_session = f"can't take orders, because {self._epoch_file} can't be written: {error.strerror}"
+                raise
+            self._epoch, self._no_session = message.epoch, ""
         self._end_session()
         self.session, self._send_to_leader, self._on_session_end = message.session, send, on_end
         self._send_inventory()
@@ -272,7 +285,16 @@ class Node:
         self._unreported = {key: None for key, execution in self._executions.items() if execution.ended is not None}
         self._report_results()  # not in the inventory, because there may be thousands
         statuses = tuple(execution.status(key) for key, execution in self._executions.items())
-        self._send(Inventory(self.spool, statuses, takes_secrets=True, executors=self._executors, takes_questions=True))
+        self._send(
+            Inventory(
+                self.spool,
+                statuses,
+                takes_secrets=True,
+                executors=self._executors,
+                takes_questions=True,
+                fault=self._no_runner,
+            )
+        )
         for key, execution in list(self._executions.items()):
             self._send_output(key, execution)
 
@@ -361,7 +383,7 @@ class Node:
                 return
             for key, reason in rejected.items():
                 if reason != KNOWN:
-                    self._fail(key, reason)
+                    self._fail(key, reason, unable=UNWRITABLE in reason)
 
     async def _allowed(self, orders: list[Order], limits: Limits) -> list[Order]:
         """Return the orders that may run here, and report the others as failed. Return none of them if their session
@@ -381,14 +403,16 @@ class Node:
             return order
         return msgspec.structs.replace(order, env={"TRIGGER_DIR": str(self._trigger_dir), **order.env})
 
-    def _fail(self, key: Key, reason: str, *, refused: bool = False) -> None:
-        """Report to the leader that an execution could not start, or that this node has `refused` to start it."""
+    def _fail(self, key: Key, reason: str, *, refused: bool = False, unable: bool = False) -> None:
+        """Report to the leader that an execution did not start. For `refused` and `unable`, see `Ended`."""
         self._executions.pop(key, None)
         log.error("a run did not start: %s", reason, extra={"job": key[0]})
         output = note_line(reason)
         digest = hashlib.sha256(output).hexdigest()
         ended = Ended(key, State.FAILED, None, self._now(), None, reason, len(output), digest, tail=output)
-        self._send(msgspec.structs.replace(ended, refused=refused, cause=common_cause(output, self.name)))
+        self._send(
+            msgspec.structs.replace(ended, refused=refused, unable=unable, cause=common_cause(output, self.name))
+        )
 
     # ---- from the runner to the leader
 

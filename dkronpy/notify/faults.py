@@ -23,6 +23,7 @@ _REPAIRED: Final = {
     "history": "The run history can be written again",
     "job-dir": "The job directory of {of} is in force again",
     "node": "{of} is back",
+    "starts": "The node {of} no longer fails to start runs",
     "node-clock": "The clock of the node {of} is right again",
     "pause": "Scheduling is no longer paused",
     "runner": "{of} can start jobs again",

@@ -32,6 +32,7 @@ from dkronpy.planning.exclusions import Exclusions
 from dkronpy.planning.oncall.agenda import Agenda
 from dkronpy.planning.oncall.outbox import Outbox
 from dkronpy.planning.run import Run, RunQueue
+from dkronpy.planning.start_failures import StartFailures
 from dkronpy.planning.step import Inbox
 from dkronpy.planning.targeting import Candidates
 
@@ -111,6 +112,7 @@ class Board(Definitions):
         """The spool of each node in session. Gossip takes a while to notice that a node is dead."""
         self.candidates = Candidates()
         """The nodes that tags pick from in the current plan."""
+        self.start_failures = StartFailures()
         self.runs: dict[tuple[str, int], Run] = {}
         """The runs in the store, by (job, group)."""
         self.by_job: dict[str, set[int]] = {}
@@ -266,6 +268,7 @@ class Board(Definitions):
         An order from an earlier session can no longer start. If the spool has never seen it, it is sent again. If the
         spool is a different one (an empty disk), it is unknown whether it started, and the execution is lost. An
         execution that was decided before the node's spool was known has not been ordered yet."""
+        self.start_failures.met(node, inventory.fault)
         known = set[Key]()
         for status in inventory.executions:
             known.add(status.key)
@@ -478,6 +481,7 @@ class Board(Definitions):
     def forget(self, name: str) -> None:
         """Remove a deleted job and its triggers for later times."""
         super().forget(name)
+        self.start_failures.forget(name)
         self.new_triggers.extend((job, number) for _, job, number in self.later_triggers if job == name)
 
     def spent(self) -> list[str]:

@@ -19,6 +19,7 @@ from dkronpy.planning.exclusions import among, early_fires
 from dkronpy.planning.external_runs import apply_reports, check_runs
 from dkronpy.planning.missing_nodes import Blocker, order_expired
 from dkronpy.planning.overdue import find_overdue
+from dkronpy.planning.passing_on import pass_on
 from dkronpy.planning.queued import drop, start_queued
 from dkronpy.planning.results import apply_results, end_execution, remove_stored, replace
 from dkronpy.planning.rounds.notify import notify
@@ -168,13 +169,17 @@ def _start_retries(board: Board, step: Step, now: int) -> None:
 
 
 def _resend_orders(board: Board, step: Step, now: int) -> None:
-    """Send orders again that their nodes don't have, unless it is too late."""
+    """Send orders that their nodes don't have, unless it is too late.
+
+    An order that its node has declined is never sent again, also while that report waits for room in a step. The report
+    gives it to another node, so it would start on both."""
     resend = board.inbox.resend
+    reported = {report.key for report in board.inbox.ended} if resend else ()
     while resend and step.room(4, board.run(next(iter(resend)))):
         key = next(iter(resend))
         del resend[key]
         execution = board.execution(key)
-        if execution is None or execution.state is not State.DISPATCHED:
+        if execution is None or execution.state is not State.DISPATCHED or key in reported:
             continue
         spool = board.spools.get(execution.node)
         if spool is None or execution.spool not in ("", spool):
@@ -184,6 +189,9 @@ def _resend_orders(board: Board, step: Step, now: int) -> None:
             board.inbox.lost.append((key, "the job was deleted before its order was confirmed"))
             continue
         if _withheld(board, step, job, execution, now):
+            continue
+        fault = board.start_failures.without_runner.get(execution.node)
+        if fault and pass_on(board, step, execution, fault):
             continue
         if not execution.spool:
             execution = msgspec.structs.replace(execution, spool=spool)

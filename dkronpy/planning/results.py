@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Collection, Container, Sequence
+from collections.abc import Collection, Container, Iterable, Sequence
 
 import msgspec
 
@@ -12,7 +12,7 @@ from dkronpy.model.execution import Execution, Reason, State
 from dkronpy.model.job import Job, JobState, JobStatus, RetryTarget
 from dkronpy.model.member import Member
 from dkronpy.model.notification import Problem
-from dkronpy.model.order import Ended, Key
+from dkronpy.model.order import Ended, Inventory, Key
 from dkronpy.planning.board import STARTED_DELAY, Board
 from dkronpy.planning.clock_correction import TOLERANCE
 from dkronpy.planning.counters import counted
@@ -27,6 +27,7 @@ from dkronpy.planning.outages import (
     run_failed,
     timed,
 )
+from dkronpy.planning.passing_on import pass_on
 from dkronpy.planning.run import Run
 from dkronpy.planning.step import Step
 from dkronpy.planning.targeting import able, matching
@@ -35,6 +36,8 @@ MAX_ERROR = 500
 """Characters kept of an error text."""
 MAX_RETURNED = 32_000
 """Characters kept of the data that the executions of a run return."""
+OUT_OF_CONTACT = "its node was out of contact for too long: whether the execution ended is unknown"
+"""Why the leader gives up an execution. Later leaders recognize such records by this text."""
 AHEAD = 500
 """How many results are searched for those of a large run that the step already has."""
 _RETRIED = frozenset({State.FAILED, State.TIMED_OUT, State.LOST, State.MISSED})
@@ -63,6 +66,7 @@ def apply_results(board: Board, step: Step, now: int) -> None:
         report = inbox.started.pop(key)
         execution = board.execution(key)
         if execution is not None and execution.state is State.DISPATCHED:
+            board.start_failures.started(execution.node)
             replace(board, step, msgspec.structs.replace(execution, state=State.RUNNING, started=report.at))
 
 
@@ -71,6 +75,13 @@ def _apply_result(board: Board, step: Step, report: Ended, now: int) -> None:
         report = msgspec.structs.replace(report, finished=now)
     board.inbox.started.pop(report.key, None)
     execution = board.execution(report.key)
+    if execution is not None and execution.state is State.DISPATCHED:
+        if report.started is not None:
+            board.start_failures.started(execution.node)
+        elif report.declined:
+            board.start_failures.failed(report, now)
+            if pass_on(board, step, execution, report.error):
+                execution = None
     if execution is None:
         step.late_reports.append(report)
     elif execution.state.final and execution != execution.outline and execution.state is not State.LOST:
@@ -124,11 +135,12 @@ def _next_attempt(
     """Return the next attempt after a failed one, or why none follows although the job allows it."""
     if job is None or failed.success or failed.reason == Reason.OUTSIDE_WINDOW:
         return None, ""
+    ready = board.spools.keys() - board.start_failures.passed_over(job.name, now)
 
     def attempt(taken: Container[Key]) -> Execution | None:
-        return retry(job, failed, board.targets, board.spools, now, board.epoch, refused=refused, taken=taken)
+        return retry(job, failed, board.targets, ready, now, board.epoch, refused=refused, taken=taken)
 
-    if (again := attempt(run.executions)) is None:
+    if (again := attempt(run.used_keys)) is None:
         return None, "no attempt follows, because each node that is left already retries for another one" if attempt(
             ()
         ) else ""
@@ -228,9 +240,6 @@ def finished(execution: Execution, report: Ended, *, returned: int = 0, check: b
     if len(data) > MAX_RETURNED - returned:
         data = ""
         error = "; ".join(filter(None, (error, "the data that it returned is not kept: its run has too much")))
-    replaced = execution.replaced
-    if execution.state is State.LOST:
-        replaced = (*replaced, f"lost at {execution.finished}: {execution.error}")
     return msgspec.structs.replace(
         execution,
         state=report.state,
@@ -244,7 +253,7 @@ def finished(execution: Execution, report: Ended, *, returned: int = 0, check: b
         output_size=report.size,
         output_sha256=report.sha256,
         output_marks=report.marks,
-        replaced=replaced,
+        replaced=_replaced(execution),
     )
 
 
@@ -259,12 +268,35 @@ def lost(execution: Execution, now: int, error: str, *, check: bool = False) -> 
     """Return the execution as lost, or as missed if its order was never sent. `check` says whether its job is a
     check."""
     status = CheckStatus.UNKNOWN if check else CheckStatus.NONE
-    if execution.unsent:
-        error = f"{execution.node} was away"
-        return msgspec.structs.replace(
-            execution, state=State.MISSED, reason=Reason.NO_TARGET, finished=now, error=error, check=status
-        )
-    return msgspec.structs.replace(execution, state=State.LOST, finished=now, error=error[:MAX_ERROR], check=status)
+    result = msgspec.structs.replace(execution, state=State.LOST, finished=now, error=error[:MAX_ERROR], check=status)
+    return _missed(result) if execution.unsent else result
+
+
+def never_started(executions: Iterable[Execution], inventory: Inventory, at: int) -> list[Execution]:
+    """Of a node's `lost` executions, return those that its inventory of this time (ns) shows to have never started, as
+    missed. A spool keeps each execution until the history has its result, and no order of an earlier session starts."""
+    known = {status.key for status in inventory.executions}
+    return [
+        _missed(msgspec.structs.replace(execution, replaced=_replaced(execution)))
+        for execution in executions
+        if execution.error.startswith(OUT_OF_CONTACT)
+        and execution.started is None
+        and (execution.finished or at) < at
+        and execution.spool == inventory.spool
+        and execution.key not in known
+    ]
+
+
+def _missed(execution: Execution) -> Execution:
+    error = f"{execution.node} was away"
+    return msgspec.structs.replace(execution, state=State.MISSED, reason=Reason.NO_TARGET, error=error)
+
+
+def _replaced(execution: Execution) -> tuple[str, ...]:
+    """Return the states that an execution has had once its current one is replaced. Only `lost` is worth a note."""
+    if execution.state is not State.LOST:
+        return execution.replaced
+    return (*execution.replaced, f"lost at {execution.finished}: {execution.error}")
 
 
 def retry(

@@ -135,6 +135,17 @@ class Run:
         """The number of characters of data that the last attempts have returned."""
         return sum([len(execution.return_data) for execution in self.last_attempts()])
 
+    @property
+    def nodes(self) -> set[str]:
+        """The nodes that have or had the run."""
+        return {key[3] for key in self.used_keys} | {each.retry_of for each in self.executions.values()} - {""}
+
+    @property
+    def used_keys(self) -> set[Key]:
+        """The keys of its executions, and of the orders that nodes have declined."""
+        executions = self.executions
+        return {(*key[:3], each.node) for key, one in executions.items() for each in one.declined}.union(executions)
+
     def put(self, execution: Execution) -> None:
         """Add or replace an execution."""
         key = execution.key
@@ -147,6 +158,12 @@ class Run:
         if key in self.reports_sent and (old is None or old.outline != execution.outline):
             self.reports_sent -= {key}
 
+    def remove(self, key: Key) -> None:
+        """Remove an execution."""
+        self._size -= _size(self.executions.pop(key))
+        self.archived.discard(key)
+        self.reports_sent -= {key}
+
     def forget_replaced(self) -> None:
         """Remove executions that the history holds and that a later attempt has replaced, oldest first."""
         moved = any(execution.retry_of for execution in self.executions.values())
@@ -155,9 +172,7 @@ class Run:
             job, group, attempt, node = key
             if attempt > 1 and (moved or (job, group, attempt - 1, node) in self.executions):
                 continue  # a retry from another node must not get this key again
-            self._size -= _size(self.executions.pop(key))
-            self.archived.discard(key)
-            self.reports_sent -= {key}
+            self.remove(key)
 
     def last_attempts(self) -> list[Execution]:
         """Return the newest attempt on each node. A retry on another node replaces the attempt it repeats."""

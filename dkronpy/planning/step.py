@@ -142,7 +142,7 @@ class Step:
     results: list[tuple[Execution, Ended | None]] = field(default_factory=list)
     """Executions that have ended, with the node's report if there is one: to be written to the history."""
     late_reports: list[Ended] = field(default_factory=list)
-    """Reports on executions that have left the store."""
+    """Reports on executions that have left the store, or have gone to another node."""
     decided: list[Execution] = field(default_factory=list)
     """Fires and triggers that this step decides, as one execution of each run, for the metrics."""
     spent: list[str] = field(default_factory=list)

@@ -66,17 +66,19 @@ class MatchingNodes:
         """The absent nodes, as messages name them."""
         return [f"{name} ({remark})" if remark else name for name, remark in self.absent]
 
-    def pick(self, rng: random.Random) -> list[str]:
+    def pick(self, rng: random.Random, passed_over: Collection[str] = ()) -> list[str]:
         """Return the nodes for a run: all that are alive, or as many random ones as the tags ask for, preferably in
-        session. Return none if no node is in session."""
+        session and not `passed_over`. Return none if no node is in session."""
         if not self.in_session or self.limit >= len(self.alive):
             return list(self.alive) if self.in_session else []
+        best = [name for name in self.in_session if name not in passed_over] if passed_over else self.in_session
         if self.limit == 1:
-            return [rng.choice(self.in_session)]
-        picked = rng.sample(self.in_session, min(self.limit, len(self.in_session)))
-        if len(picked) < self.limit:
-            others = [name for name in self.alive if name not in self.in_session]
-            picked += rng.sample(others, self.limit - len(picked))
+            return [rng.choice(best or self.in_session)]
+        picked = rng.sample(best, min(self.limit, len(best)))
+        for names in (self.in_session, self.alive):
+            if len(picked) < self.limit:
+                others = [name for name in names if name not in picked]
+                picked += rng.sample(others, min(self.limit - len(picked), len(others)))
         return sorted(picked)
 
 

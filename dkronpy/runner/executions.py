@@ -35,7 +35,7 @@ from dkronpy.runner.journal import (
 )
 from dkronpy.runner.local_execution import LocalExecution, StartQueue
 from dkronpy.runner.process import boot_id
-from dkronpy.runner.protocol import KNOWN
+from dkronpy.runner.protocol import KNOWN, UNWRITABLE
 from dkronpy.runner.secret_values import KEY, Mask, lock, with_secrets
 from dkronpy.runner.shell import as_command
 from dkronpy.runner.spool import INLINE, Spool, note_line, spool_name
@@ -126,7 +126,7 @@ class Executions:
             log.error("rejected %d orders: %s", len(fresh), error)
             for name in fresh:
                 self._executions.pop(name, None)
-            reason = f"the spool {self._spool.path} can't be written: {error.strerror or error}"
+            reason = f"the spool {self._spool.path} {UNWRITABLE}: {error.strerror or error}"
             return rejected + [(execution.key, reason) for execution in fresh.values()]
         self._queue.add(fresh.values())
         return rejected
@@ -218,9 +218,11 @@ class Executions:
         *,
         quiet: bool = False,
         said: str = "",
+        unable: bool = False,
     ) -> None:
         """Report the result. `error` is also appended to the output. With `quiet`, only if there is no other output.
-        `said` names the cause more exactly than `error`."""
+        `said` names the cause more exactly than `error`. With `unable`, a fault of this node has kept it from
+        starting."""
         output = execution.output
         if error and not (quiet and output.size):
             output.note(error)
@@ -245,6 +247,7 @@ class Executions:
             usage=execution.usage,
             cause=_cause(execution, said or error) if said or state is State.FAILED else "",
             marks=output.marks(),
+            unable=unable,
         )
         kept = data if output.mask is not None else ""
         execution.finished = Finished(execution.id, msgspec.structs.replace(execution.ended, tail=b"", data=kept))

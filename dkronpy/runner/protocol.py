@@ -40,6 +40,10 @@ TOLD_TO_END: Final = "the runner was told to end: send it to its successor"
 """The reason for rejecting an order if the runner only finishes the executions it has. Agents and later runners compare
 this text, so it can't change."""
 
+UNWRITABLE: Final = "can't be written"
+"""Part of the reason for rejecting an order that the journal could not take. Only that reason shows that the execution
+has never started."""
+
 _LENGTH: Final = 4
 
 

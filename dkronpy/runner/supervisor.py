@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import fcntl
 import logging
 import os
@@ -44,6 +45,10 @@ _UNMASKED: Final = (
     "removed DKRON_RUN_KEY from its environment"
 )
 _GONE: Final = "the runner died, so it is unknown how the process ended"
+_FAULTS_OF_NODES: Final = frozenset(
+    {errno.EAGAIN, errno.ENOMEM, errno.EMFILE, errno.ENFILE, errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EIO}
+)
+"""Errors at a start that say nothing about the job."""
 
 
 class Listener(Protocol):
@@ -62,7 +67,13 @@ class Listener(Protocol):
         ...
 
     def finished(
-        self, execution: LocalExecution, state: State, exit_code: int | None = None, error: str = ""
+        self,
+        execution: LocalExecution,
+        state: State,
+        exit_code: int | None = None,
+        error: str = "",
+        *,
+        unable: bool = False,
     ) -> None: ...
 
 
@@ -111,7 +122,8 @@ class Supervisor:
                 config, order, self._environment, self._mark(execution), self._directories, execution.output
             )
         except shell.NotStartedError as error:
-            self._listener.finished(execution, State.FAILED, error.exit_code, str(error))
+            unable = isinstance(error.__cause__, OSError) and error.__cause__.errno in _FAULTS_OF_NODES
+            self._listener.finished(execution, State.FAILED, error.exit_code, str(error), unable=unable)
             return
         pid = child.main.pid
         self._children[pid] = execution

@@ -13,6 +13,7 @@ from typing import Any, TypeAlias
 from tests.model.checker import Model, Next
 from tests.model.world import (
     ACKED,
+    DECLINED,
     DISPATCHED,
     ENDED,
     GONE,
@@ -150,7 +151,7 @@ class Firing(Model[World]):
         return self._order(world, leader, step) if early else world
 
     def _answer(self, world: World, leader: Leader, kind: str, fire: int) -> World:
-        """The leader handles a result, a loss, or an order that did not arrive."""
+        """The leader handles a result, a loss, or an order that did not arrive or was declined."""
         record = leader.records[fire]
         assert record is not None, "every input is about a recorded fire"
         if kind == OK:
@@ -162,6 +163,12 @@ class Firing(Model[World]):
             return self._plan(world, leader, fire, record._replace(state=OK))
         if record.state != DISPATCHED:
             return world.lead(leader)
+        if kind == UNORDERED and (DECLINED, fire) in leader.inputs and self.has(Rule.DECLINED_FIRST):
+            return world.lead(leader)
+        others = [number for number, spool in enumerate(leader.spools) if spool >= 0 and number != record.node]
+        if kind == DECLINED and leader.job and others:
+            rest = leader._replace(inputs=frozenset(known for known in leader.inputs if known[1] != fire))
+            return self._plan(world, rest, fire, Record(DISPATCHED, others[0], leader.spools[others[0]]), order=True)
         if kind == UNORDERED and leader.job:
             return self._plan(world, leader, fire, record._replace(spool=leader.spools[record.node]), order=True)
         return self._plan(world, leader, fire, record._replace(state=LOST))
@@ -301,6 +308,8 @@ class Firing(Model[World]):
                 yield Next(f"node {number} gets a start lease", less.node(number, lease=True))
             else:
                 yield Next(f"node {number} gets an order", self._ordered(less, number, *message))
+                if world.faults and self.nodes > 1 and not node.journal[message[0]]:
+                    yield Next(f"node {number} declines an order", self._declined(less, number, message[0]), fault=True)
         if world.stuck and world.stuck[0] == number and node.session:
             after = self._ordered(world._replace(stuck=None), *world.stuck)
             yield Next(f"an order of an earlier session reaches node {number}", after)
@@ -336,6 +345,13 @@ class Firing(Model[World]):
             world = self._breaks(world, Promise.LATE)
         world = world._replace(starts=put(world.starts, fire, world.starts[fire] + 1))
         return world.journal(number, fire, RUNNING if self.has(Rule.DURABLE_KEY) else STARTING)
+
+    def _declined(self, world: World, number: int, fire: int) -> World:
+        """The node can't start an order, says so, and forgets it."""
+        world, leader = world._replace(faults=world.faults - 1), world.leader(world.nodes[number].session)
+        if leader is None or not world.in_session(leader, number):
+            return world
+        return world.lead(leader, inputs=leader.inputs | {(DECLINED, fire)})
 
     def _acked(self, world: World, number: int, fire: int) -> World:
         """The node deletes what it has of an execution."""

@@ -63,6 +63,7 @@ NEEDED: dict[StrEnum, tuple[str, dict[str, Any]]] = {
     world.Rule.STEP_DOWN: (F.LATE, {"faults": 1}),
     world.Rule.EPOCH_ON_DISK: (F.POACHED, {"faults": 2}),
     world.Rule.DURABLE_KEY: (F.TWICE, {"faults": 1}),
+    world.Rule.DECLINED_FIRST: (F.TWICE, {"servers": 1, "nodes": 2, "faults": 1, "watched": frozenset({F.TWICE})}),
     world.Rule.HISTORY_KNOWS: (F.FOLLOWED, {"faults": 1}),
     world.Rule.TRUE_RESULT: (F.UNDONE, {"faults": 1}),
     world.Rule.SAME_RECORD: (F.UNDONE, {"faults": 1}),

@@ -26,6 +26,7 @@ class Rule(StrEnum):
     STEP_DOWN = "a leader that could not renew its lease gives no start leases"
     EPOCH_ON_DISK = "a node keeps the highest epoch on its disk"
     DURABLE_KEY = "the runner writes an execution's key to disk before it starts the process"
+    DECLINED_FIRST = "an order is not sent again while the report waits that its node has declined it"
     HISTORY_KNOWS = "a result changes nothing if its record has moved to the history"
     TRUE_RESULT = "the history never replaces a result by a loss"
     SAME_RECORD = "a record leaves the store only when the history holds the same record"
@@ -48,7 +49,7 @@ class Promise(StrEnum):
 DISPATCHED, OK, LOST, GONE = "dispatched", "ok", "lost", "gone"  # states of a record; GONE: moved to the history
 STARTING, RUNNING, ENDED, ACKED = "starting", "running", "ended", "acked"  # in a journal; STARTING is not yet durable
 TOLD = "told"  # in a journal: running, although the node believes that the result is stored
-UNORDERED = "without an order"
+UNORDERED, DECLINED = "without an order", "declined"
 RENEWAL = (-1, -1)
 
 

@@ -177,7 +177,7 @@ _UNHEARD: Final = (
 )
 
 OF_LEADER: Final = frozenset(
-    {"channel", "history", "node", "node-clock", "pause", "server", "standby", "switch", UNTAGGED}
+    {"channel", "history", "node", "node-clock", "pause", "server", "standby", "starts", "switch", UNTAGGED}
 )
 """The kinds of alarms that only the leader raises."""
 
@@ -226,6 +226,16 @@ def cluster_faults(
             f"It was paused{by} at {_time(pause.since)}{reason}. To resume it: dkron unpause",
         )
     return faults
+
+
+def start_faults(failing: Mapping[str, str], nodes: Sequence[Member], drained: Collection[str]) -> dict[str, Fault]:
+    """Return a fault for each node in service that fails all starts. `failing` has the reasons, by node."""
+    advice = "Its runs go to other nodes where their tags allow that. Repair the node, or change the jobs' tags."
+    return {
+        f"starts/{node.name}": Fault(f"The node {node.name} can't start runs.", f"{sentence(reason)} {advice}")
+        for node in nodes
+        if (reason := failing.get(node.name)) and node.alive and node.name not in drained
+    }
 
 
 def standby_faults(pairing: Pairing) -> dict[str, Fault]:

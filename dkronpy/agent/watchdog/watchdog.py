@@ -25,6 +25,7 @@ from dkronpy.agent.watchdog.alarms import (
     no_leader,
     overdue_fires,
     standby_faults,
+    start_faults,
     switch_faults,
 )
 from dkronpy.agent.watchdog.growth import GrowthWatcher, was_alone
@@ -350,6 +351,8 @@ class Watchdog:
             None if mirror.pause is None or mirror.dormant else mirror.pause.value,
             around.now(),
         )
+        if lead is not None:
+            faults |= start_faults(lead.board.start_failures.failing(around.now()), around.nodes(), mirror.drains)
         if mirror.pairing is not None:
             faults |= standby_faults(mirror.pairing.value)
         faults |= switch_faults(moving_jobs(mirror))

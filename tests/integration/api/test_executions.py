@@ -88,6 +88,7 @@ async def test_fields_of_an_execution(node: ApiNode, api: TestClient) -> None:
         "last_fire_time": None,
         "count": 1,
         "replaced": [],
+        "declined": [],
         "env": {},
         "concurrency_group": "",
         "external_id": "",

@@ -194,11 +194,13 @@ async def test_a_session_waits_until_the_epoch_can_be_written(
                 await asyncio.sleep(0.01)
             assert not keeping.done()
             assert node.session == ""
+            assert "epoch can't be written" in (node.fault or "")
             assert caplog.text.count("no connection to a node") == 1
             hindrance.rmdir()
             while not node.session:  # noqa: ASYNC110
                 await asyncio.sleep(0.01)
         assert (tmp_path / "spool" / "epoch").read_text() == "7"
+        assert node.fault is None
     finally:
         keeping.cancel()
         await asyncio.wait([keeping])
@@ -292,3 +294,36 @@ async def test_an_order_that_a_full_spool_rejects_names_the_disk(
     node.receive(Orders(node.spool, (order(1),)))
     (ended,) = await received(messages, Ended)
     assert cast("Ended", ended).cause == "a disk on n1 is full"
+    assert cast("Ended", ended).declined
+
+
+async def test_an_order_that_has_run_before_is_not_declined(node: Node, clock: Clock) -> None:
+    messages: list[ToLeader] = []
+    node.attach(Attach("session", 1, "s1"), messages.append, lambda: None)
+    node.receive(LeaseGrant(clock.now))
+    node.receive(Orders(node.spool, (order(1),)))
+    await received(messages, Ended)
+    node.receive(ResultsStored((order(1).key,)))
+    await until(lambda: not node._acks)
+    node.receive(Orders(node.spool, (order(1),)))
+    again = cast("Ended", (await received(messages, Ended, 2))[1])
+    assert (again.error, again.declined) == ("it has ended already", False)
+
+
+async def test_a_node_without_a_runner_says_so_in_a_new_session(node: Node, tmp_path: Path) -> None:
+    async def next_inventory(ended: asyncio.Event) -> tuple[Inventory, asyncio.Event]:
+        await asyncio.wait_for(ended.wait(), 30)
+        messages: list[ToLeader] = []
+        node.attach(Attach("session", 1, "s1"), messages.append, (ended := asyncio.Event()).set)
+        return cast("Inventory", messages[0]), ended
+
+    node.attach(Attach("session", 1, "s1"), lambda _: None, (ended := asyncio.Event()).set)
+    obstacle = tmp_path / "spool" / "starting"
+    obstacle.unlink()
+    obstacle.mkdir()
+    os.kill(node._client.pid, signal.SIGKILL)
+    inventory, ended = await next_inventory(ended)
+    assert inventory.fault.startswith("can't start a runner: ")
+    obstacle.rmdir()
+    inventory, _ = await next_inventory(ended)
+    assert (inventory.fault, node.fault) == ("", None)

@@ -6,6 +6,7 @@ import base64
 import hashlib
 import os
 import pwd
+import resource
 from pathlib import Path
 
 import pytest
@@ -286,3 +287,16 @@ async def test_two_hundred_executions_at_once(agent: Agent):
         assert (ended.exit_code, ended.tail) == (number % 2, b"%d\n" % number)
     await agent.runner.ack([spec.key for spec in specs])
     assert not os.listdir(agent.spool / "out")
+
+
+async def test_only_a_fault_of_the_node_declines_an_order(agent: Agent) -> None:
+    assert not (await agent.run(command="true", cwd="/no/such/directory")).declined
+    assert not (await agent.run("exit 1")).declined
+    usual = resource.prlimit(agent.runner.pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(agent.runner.pid, resource.RLIMIT_NOFILE, (3, usual[1]))
+    try:
+        ended = await agent.run("true")
+    finally:
+        resource.prlimit(agent.runner.pid, resource.RLIMIT_NOFILE, usual)
+    assert (ended.state, ended.started, ended.declined) == (State.FAILED, None, True)
+    assert "Too many open files" in ended.error

@@ -37,6 +37,7 @@ export function ExecutionDetails({ run, job, changes, zone }) {
     ['Delay', waitsOf(run).join('; ')],
     ['Duration', run.started_at && elapsed(run)],
     ['Node', run.node_name && html`<a href=${href(['nodes', run.node_name])}>${run.node_name}</a>`],
+    ['Declined by', run.declined?.length ? run.declined.map(({ node, reason }) => html`<div key=${node}><a href=${href(['nodes', node])}>${node}</a>: ${reason}</div>`) : ''],
     ['Would have run on', run.would_run_on?.length ? run.would_run_on.map((node) => html`<a key=${node} href=${href(['nodes', node])}>${node}</a> `) : ''],
     ['Attempt', run.attempt > 1 && run.attempt],
     ['Exit code', run.exit_code],
