@@ -1,7 +1,7 @@
 """Stands in for Kubernetes' API server and its controller of Jobs.
 
 `python -m tests.support.api_server` takes the options of the real one. It knows what the tests of the `kubernetes`
-executor need, which also run with the real one (tests/setup/kubernetes/build.sh)."""
+executor need, which also run with the real one (tests/setup/kubernetes/install.sh)."""
 
 from __future__ import annotations
 
@@ -24,7 +24,8 @@ _PATH: Final = re.compile(
     r"/apis?/[\w./]*?v1(?:/namespaces/(?P<namespace>[^/]+)(?=/))?/(?P<kind>\w+)(?:/(?P<name>[^/]+))?(?:/(?P<part>\w+))?"
 )
 _ACCOUNT: Final = "account-token"
-_ALLOWED: Final = "dkron-jobs"
+_BINDING: Final = "dkron-jobs"
+_FAILED: Final = {"type": "Failed", "reason": "BackoffLimitExceeded"}
 Key = tuple[str, str, str]
 """(namespace, kind, name)."""
 Object = dict[str, Any]
@@ -44,7 +45,7 @@ class ApiServer:
         key = (found["namespace"] or "", found["kind"], found["name"] or "")
         namespace, kind, name = key
         body = json.loads(await request.read() or "{}")
-        if _ACCOUNT in request.headers["Authorization"] and namespace != _ALLOWED:
+        if _ACCOUNT in request.headers["Authorization"] and (namespace, "rolebindings", _BINDING) not in self._objects:
             verb = "create" if request.method == "POST" else "list"
             return _refused(403, "Forbidden", f'{kind} is forbidden: User "x" cannot {verb} resource "{kind}"')
         if request.method == "POST":
@@ -90,7 +91,7 @@ class ApiServer:
     async def _delete(self, key: Key, grace: int | None) -> None:
         """Delete an object. The node of a pod does that itself, once its containers have ended."""
         found = self._objects[key]
-        if key[1] == "pods" and grace != 0 and found["spec"].get("nodeName"):
+        if key[1] == "pods" and grace != 0 and found["spec"].get("nodeName") and not _outcome(found):
             before = found["metadata"].get("deletionGracePeriodSeconds", 30)
             deletion = {"deletionTimestamp": _now(), "deletionGracePeriodSeconds": min(before, grace or 30)}
             found["metadata"] |= deletion
@@ -148,7 +149,7 @@ class ApiServer:
         return response
 
     async def _control(self, key: Key) -> None:
-        """Create a Job's pod, and end it at the Job's deadline."""
+        """Create a Job's pod, end it at the Job's deadline, and give the Job its condition."""
         job, begun = self._objects[key], time.monotonic()
         name = f"{key[2]}-{uuid.uuid4().hex[:5]}"
         while problem := self._problem(key[0], job["spec"]["template"]["spec"]):
@@ -161,10 +162,17 @@ class ApiServer:
         pod["metadata"]["labels"]["job-name"] = key[2]
         pod["metadata"]["ownerReferences"] = [{"uid": job["metadata"]["uid"]}]
         await self._add((key[0], "pods", name), pod)
-        while key in self._objects and time.monotonic() - begun < job["spec"]["activeDeadlineSeconds"]:  # noqa: ASYNC110
-            await asyncio.sleep(0.1)
+        while key in self._objects and not (outcome := _outcome(pod)):
+            if "deletionTimestamp" in pod["metadata"] or (key[0], "pods", name) not in self._objects:
+                outcome = _FAILED
+                break
+            if time.monotonic() - begun >= job["spec"]["activeDeadlineSeconds"]:
+                outcome = {"type": "Failed", "reason": "DeadlineExceeded", "message": "Job was active too long"}
+                await self._delete((key[0], "pods", name), None)
+                break
+            await asyncio.sleep(0.02)
         if key in self._objects:
-            await self._delete((key[0], "pods", name), None)
+            job["status"]["conditions"] = [{**outcome, "status": "True"}]
 
     def _problem(self, namespace: str, pod: Object) -> str:
         account = pod.get("serviceAccountName", "default")
@@ -172,6 +180,11 @@ class ApiServer:
             return f'error looking up service account {namespace}/{account}: serviceaccount "{account}" not found'
         quotas = [name for place, kind, name in self._objects if (place, kind) == (namespace, "resourcequotas")]
         return f"exceeded quota: {quotas[0]}, requested: pods=1, used: pods=0, limited: pods=0" if quotas else ""
+
+
+def _outcome(pod: Object) -> Object | None:
+    """Return the condition that a pod's phase gives its Job."""
+    return {"Succeeded": {"type": "Complete"}, "Failed": _FAILED}.get(pod["status"].get("phase"))
 
 
 def _chosen(request: web.Request, item: Object) -> bool:

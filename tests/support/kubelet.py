@@ -97,6 +97,8 @@ class Pod:
         self.containers = {item["name"]: Container(item) for item in self._all("initContainers", "containers")}
         self._task = asyncio.create_task(self._run())
         self._stopped = False
+        self._ending = asyncio.Event()
+        self._phase = "Pending"
         self._reason: dict[str, str] = {}
 
     def _all(self, *keys: str) -> list[dict[str, Any]]:
@@ -116,24 +118,43 @@ class Pod:
         await self._kubelet.call(
             "POST", f"{_PODS}/{self.name}/binding", {"metadata": {"name": self.name}, "target": target}
         )
-        for container in self.containers.values():
+        good = True
+        async with asyncio.TaskGroup() as sidecars:
+            for spec in self._all("initContainers"):
+                container = self.containers[spec["name"]]
+                if spec.get("restartPolicy") == "Always":
+                    sidecars.create_task(self._keep_running(container))
+                    await container.started.wait()
+                else:
+                    good = good and await self._run_all([container], "Pending")
+            main = [self.containers[spec["name"]] for spec in self._all("containers")]
+            good = good and await self._run_all(main, "Running")
+            await self._report(self._phase)  # nodes report the last phase only after the containers' ends
+            self._ending.set()
+            for container in self.containers.values():
+                container.stop()
+        await self._report("Succeeded" if good and not self._reason else "Failed")
+
+    async def _keep_running(self, sidecar: Container) -> None:
+        while not self._ending.is_set():
+            await sidecar.run()
+            await self._report(self._phase)
+            with suppress(TimeoutError):
+                await asyncio.wait_for(self._ending.wait(), 1)
+
+    async def _run_all(self, containers: list[Container], phase: str) -> bool:
+        for container in containers:
             if container.spec["image"].startswith("missing"):
                 container.state = {"waiting": {"reason": "ErrImagePull", "message": "no such image"}}
                 await self._report("Pending")
-                return
-        for spec in self._all("initContainers"):
-            if not await self._run_all([self.containers[spec["name"]]]):
-                await self._report("Failed")
-                return
-        good = await self._run_all([self.containers[spec["name"]] for spec in self._all("containers")])
-        await self._report("Succeeded" if good else "Failed")
-
-    async def _run_all(self, containers: list[Container]) -> bool:
+                await self._ending.wait()
+                return False
+        self._phase = phase
         running = {asyncio.create_task(container.run()) for container in containers}
         for container in containers:
             await container.started.wait()
         while running:
-            await self._report("Running")
+            await self._report(phase)
             _, running = await asyncio.wait(running, return_when=asyncio.FIRST_COMPLETED)
         return all(not container.state["terminated"]["exitCode"] for container in containers)
 
@@ -153,14 +174,15 @@ class Pod:
             ]
             for name, key in keys.items()
         }
+        reason = self._reason if phase == "Failed" else {}
         await self._kubelet.call(
-            "PATCH", f"{_PODS}/{self.name}/status", {"status": {"phase": phase, **statuses, **self._reason, **status}}
+            "PATCH", f"{_PODS}/{self.name}/status", {"status": {"phase": phase, **statuses, **reason, **status}}
         )
 
-    async def evict(self) -> None:
+    async def evict(self, grace: float = 0) -> None:
         """End the pod as a node does that is short of memory."""
         self._reason = {"reason": "Evicted", "message": "The node was low on resource: memory."}
-        await self._kill(0)
+        await self._kill(grace)
 
     async def delete(self, grace: float) -> None:
         """End the pod because it was deleted, and forget it."""
@@ -172,6 +194,7 @@ class Pod:
         await self._kubelet.call("DELETE", f"{_PODS}/{self.name}", {"gracePeriodSeconds": 0})
 
     async def _kill(self, grace: float) -> None:
+        self._ending.set()
         if grace:
             for container in self.containers.values():
                 container.stop()

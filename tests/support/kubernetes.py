@@ -1,5 +1,5 @@
-"""A Kubernetes cluster on loopback: its API server and its controller of Jobs, if tests/setup/kubernetes/build.sh has
-built them, else a stand-in for both."""
+"""A Kubernetes cluster on loopback: its API server and its controller of Jobs, if tests/setup/kubernetes/install.sh
+has installed them, else a stand-in for both."""
 
 from __future__ import annotations
 
@@ -17,13 +17,14 @@ from typing import Any, Final
 import yaml
 
 from tests.support.certificates import Authority
+from tests.support.cloud_api import write_kubeconfig
 from tests.support.etcd import Etcd
 from tests.support.forked import ROOT
 from tests.support.processes import until
 from tests.support.servers import Server
 
 _ADMIN: Final = "admin-token"
-REAL: Final = shutil.which("kubernetes") is not None
+REAL: Final = shutil.which("kube-apiserver") is not None
 NAMESPACE: Final = "dkron-jobs"
 
 
@@ -34,13 +35,14 @@ class Kubernetes(Server):
 
     def __init__(self, folder: Path, etcd: str) -> None:
         super().__init__(folder)
-        authority = Authority()
+        authority = Authority(identifiers=False)
         authority.write(folder)
         authority.issue(folder, "server")
         (folder / "tokens.csv").write_text(f"{_ADMIN},admin,1,system:masters\n")
         self.url = f"https://{self.address}"
         self._etcd = etcd
         self._tls = ssl.create_default_context(cafile=folder / "ca.pem")
+        self._tls.verify_flags &= ~ssl.VERIFY_X509_STRICT
 
     def command(self) -> Sequence[str]:
         host, _, port = self.address.partition(":")
@@ -59,12 +61,15 @@ class Kubernetes(Server):
             "service-cluster-ip-range": "10.0.0.0/24",
             "endpoint-reconciler-type": "none",
         }
-        program = ["kubernetes"] if REAL else [sys.executable, "-m", "tests.support.api_server"]
+        program = ["kube-apiserver"] if REAL else [sys.executable, "-m", "tests.support.api_server"]
         return [*program, *(f"--{name}={value}" for name, value in options.items())]
 
     def control_jobs(self) -> subprocess.Popen[bytes]:
         """Start the controller of Jobs."""
-        command = ["kubernetes", "job-controller", self.url, str(self.folder / "ca.pem"), _ADMIN]
+        cluster = {"server": self.url, "certificate-authority": str(self.folder / "ca.pem")}
+        config = write_kubeconfig(self.folder / "kubeconfig", cluster, {"token": _ADMIN})
+        options = [f"--kubeconfig={config}", "--controllers=job", "--leader-elect=false", "--secure-port=0"]
+        command = ["kube-controller-manager", *options]
         with (self.folder / "controller.log").open("ab") as log:
             return subprocess.Popen(["setpriv", "--pdeathsig", "KILL", *command], stdout=log, stderr=log)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 import socket
 import ssl
 import time
@@ -20,11 +21,16 @@ _SILENCE: Final = 330
 """How long, in seconds, a connection may be silent: longer than `_WATCH`."""
 _WATCH: Final = 300
 """How long, in seconds, one request watches."""
+FORBIDDEN: Final = 403
 MISSING: Final = 404
 _GONE: Final = 410
 """The status if a watch has to begin anew."""
 _PAUSE: Final = 1.0
 """Seconds between two attempts."""
+_FORBIDDEN_FOR: Final = 10
+"""How long, in seconds, a request must stay forbidden until the account is taken to lack the right."""
+_STARTING: Final = 60
+"""The same if the API server has just been away."""
 
 
 class ApiError(Exception):
@@ -39,6 +45,23 @@ class ApiError(Exception):
     def passing(self) -> bool:
         """Whether the same request may work later."""
         return self.status in (0, 429) or self.status >= 500
+
+
+class Attempts:
+    """The attempts at one request. An API server that starts forbids everything until it has read the rights."""
+
+    def __init__(self) -> None:
+        self._patience = _FORBIDDEN_FOR
+        self._limit = math.inf
+
+    def may_work(self, error: ApiError) -> bool:
+        """Note why an attempt has failed, and return whether the next one may work."""
+        if error.status == FORBIDDEN:
+            self._limit = min(self._limit, time.monotonic() + self._patience)
+            return time.monotonic() < self._limit
+        if error.passing:
+            self._patience, self._limit = _STARTING, math.inf
+        return error.passing
 
 
 class ApiAccess(Protocol):
@@ -100,16 +123,16 @@ class Cluster:
         kind: str = "application/json",
         **query: str,
     ) -> Any:
-        """Return the response's JSON. If the API server is away or overloaded, try again for `patience` seconds. Raises
-        ApiError."""
-        limit = time.monotonic() + patience
+        """Return the response's JSON. If the API server is away, starting or overloaded, try again for `patience`
+        seconds. Raises ApiError."""
+        limit, attempts = time.monotonic() + patience, Attempts()
         while True:
             try:
                 async with await self.open(method, path, body, kind=kind, **query) as response:
                     with _broken_off():
                         return msgspec.json.decode(await response.read())
             except ApiError as error:
-                if not error.passing or time.monotonic() > limit:
+                if not attempts.may_work(error) or time.monotonic() > limit:
                     raise
             await asyncio.sleep(_PAUSE)
 
@@ -126,6 +149,7 @@ class Cluster:
     ) -> AsyncGenerator[Sequence[Any]]:
         """Yield the objects with these labels now, and after each change. While `often` returns a number, yield them at
         least every so many seconds. Raises ApiError if the API server is away for longer than `patience` seconds."""
+        attempts = Attempts()
         while True:
             listed = await self.call("GET", path, patience=patience, labelSelector=selector)
             objects = {item["metadata"]["uid"]: item for item in listed["items"]}
@@ -147,8 +171,9 @@ class Cluster:
                         yield [*objects.values()]
                         if often() != pace:
                             break
+                attempts = Attempts()
             except ApiError as error:
-                if not error.passing and error.status != _GONE:
+                if not attempts.may_work(error) and error.status != _GONE:
                     raise
                 await asyncio.sleep(_PAUSE)  # the next list tells whether it works again
 

@@ -6,7 +6,7 @@ import asyncio
 import math
 import re
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from contextlib import aclosing
 from typing import Any, Final
 
@@ -122,6 +122,11 @@ _LOST: Final = 30
 """How long, in seconds, a pod may outlive its grace when it is deleted. Its node is then gone."""
 _HURRY: Final = 5
 """The same if the run is being stopped, and how long the rest of its output may then take."""
+_COUNTING: Final = 10
+"""How long, in seconds, Kubernetes may take to give a Job its condition once the pod is removed."""
+_ASK_EVERY: Final = 0.25
+"""Seconds between two looks at the Job meanwhile."""
+_CLEANED_UP: Final = End(0, "the Job is complete, but its pod was removed: some output may be missing")
 
 
 class Following:
@@ -137,20 +142,23 @@ class Following:
         self._containers = [item["name"] for key in ("initContainers", "containers") for item in spec.get(key) or ()]
         self._deadline = deadline
         self._created = time.monotonic()
-        self._start_limit = self._created + (start_timeout or math.inf)
+        self._start_timeout = start_timeout or math.inf
+        self._start_limit = self._created + self._start_timeout
         self._trouble = ""
         self._pod: Object | None = None
         self._logs: dict[str, ContainerLog] = {}
         self._gone_by = math.inf
         """When a pod that is being deleted must be gone."""
         self._stopping = False
+        self._unseen: End | None = None
+        """How the Job has ended, if it did so before its pod was seen."""
 
     async def end(self) -> End:
         """Copy the output of the pod's containers, and return how the pod has ended. Raises ApiError."""
-        copying: list[asyncio.Task[None]] = []
+        copying: dict[str, asyncio.Task[None]] = {}
 
-        def copy(log: ContainerLog) -> None:
-            copying.append(tasks.create_task(log.copy()))
+        def copy(name: str) -> None:
+            copying[name] = tasks.create_task(self._logs[name].copy())
 
         try:
             async with asyncio.TaskGroup() as tasks:
@@ -164,11 +172,8 @@ class Following:
                 renewing.cancel()
                 for log in self._logs.values():
                     log.complete.set()
-                if copying:
-                    hurry = self._stopping or time.monotonic() > self._gone_by
-                    _, late = await asyncio.wait(copying, timeout=_HURRY if hurry else None)
-                    for task in late:
-                        task.cancel()
+                hurry = self._stopping or time.monotonic() > self._gone_by
+                await _finish(copying, whole=() if hurry or self._pod is None else pods.ended(self._pod))
         except* ApiError as group:
             problem = group.exceptions[0]
         else:
@@ -191,25 +196,30 @@ class Following:
         return True
 
     def _how_often(self) -> float | None:
-        return _OFTEN if not self._logs or self._gone_by < math.inf else None
+        starting = self._pod is None or (pods.is_pending(self._pod) and not pods.is_initializing(self._pod))
+        return _OFTEN if starting or self._gone_by < math.inf else None
 
-    async def _look(self, found: Sequence[Object], copy: Callable[[ContainerLog], None]) -> End | None:
+    async def _look(self, listed: Sequence[Object], copy: Callable[[str], None]) -> End | None:
         """Return how the run has ended, None if it goes on."""
-        if not found:
-            return self._wait(await self._no_pod()) if self._pod is None else await self._removed(self._pod)
-        pod = self._pod = found[0]
+        if self._pod is not None:  # Kubernetes may start a second one
+            listed = [pod for pod in listed if pod["metadata"]["uid"] == self._pod["metadata"]["uid"]]
+        if not listed:
+            return await self._no_pod() if self._pod is None else await self._removed(self._pod, None)
+        pod = self._pod = listed[0]
         path = f"{self._core}/pods/{pod['metadata']['name']}"
         for name in pods.started(pod):
             if name in self._containers and name not in self._logs:
                 prefix = f"[{name}] " if len(self._containers) > 1 else ""
                 self._logs[name] = ContainerLog(self._cluster, path, name, prefix)
-                copy(self._logs[name])
-        for name in pods.ended(pod) & self._logs.keys():
+                copy(name)
+        for name in (pods.ended(pod) - pods.sidecars(pod)) & self._logs.keys():
             self._logs[name].complete.set()
         end = pods.end(pod, self._containers)
         deleted = "deletionTimestamp" in pod["metadata"]
+        if end is not None and deleted:
+            return end if self._stopping else await self._removed(pod, end)
         if end is not None:
-            return await self._removed(pod, end.exit_code) if deleted and not self._stopping else end
+            return end if pods.is_settled(pod) else None
         if deleted:
             grace = pod["metadata"].get("deletionGracePeriodSeconds") or 0
             self._gone_by = min(self._gone_by, time.monotonic() + grace + _LOST)
@@ -217,7 +227,11 @@ class Following:
                 return None
             node = pod["spec"].get("nodeName", "")
             return End(1, f"the pod does not end, so its node {node} is probably lost: {pods.disruption(pod)}")
-        return None if self._logs else self._wait(pods.trouble(pod))
+        if pods.is_initializing(pod):
+            self._start_limit = math.inf
+            return None
+        self._start_limit = min(self._start_limit, time.monotonic() + self._start_timeout)
+        return self._wait(pods.trouble(pod)) if pods.is_pending(pod) else None
 
     def _wait(self, trouble: Trouble | None) -> End | None:
         """Report what keeps the pod from starting. Return an end if there is no hope left."""
@@ -232,35 +246,42 @@ class Following:
             return None
         return End(1, f"the pod has not started in time: {self._trouble or 'Kubernetes gives no reason'}")
 
-    async def _no_pod(self) -> Trouble | None:
-        """Return why the Job has no pod yet."""
-        if gone := await self._job_ended():
-            return Trouble(gone, hopeless=True)
+    async def _no_pod(self) -> End | None:
+        """Return how the run has ended while no pod has been seen, None if there is hope for one."""
+        if self._unseen is not None:
+            problem = self._unseen.problem or "the pod has failed, and was removed with its output"
+            return End(1, problem) if self._unseen.exit_code else _CLEANED_UP
+        self._unseen = await self._end_of_job()
+        if self._unseen is not None:
+            return None  # the pod may have come since the last look
         query = {"fieldSelector": f"involvedObject.uid={self._uid},type=Warning"}
-        events = await self._cluster.call("GET", f"{self._core}/events", patience=LEASE, **query)
-        return Trouble(f"the pod can't be created: {events['items'][-1]['message']}") if events["items"] else None
+        events = (await self._cluster.call("GET", f"{self._core}/events", patience=LEASE, **query))["items"]
+        return self._wait(Trouble(f"the pod can't be created: {events[-1]['message']}") if events else None)
 
-    async def _removed(self, pod: Object, exit_code: int = 1) -> End:
-        """Return the end of a pod that was removed."""
+    async def _removed(self, pod: Object, own: End | None) -> End:
+        """Return the end of a pod that was removed; `own` is that of its containers, if it was seen. The Job knows
+        whether the pod was done by then."""
         if self._stopping:
-            return End(exit_code)
-        why = await self._job_ended() or f"the pod was removed: {pods.disruption(pod) or 'somebody has deleted it'}"
-        return End(exit_code or 1, why)
+            return End(1)
+        limit = time.monotonic() + _COUNTING
+        while (counted := await self._end_of_job()) is None and time.monotonic() < limit:  # noqa: ASYNC110
+            await asyncio.sleep(_ASK_EVERY)  # the account may not watch Jobs
+        interrupted = self._gone_by < math.inf  # the Job may overlook that if the pod exits with 0 at once
+        if counted == End(0) and not interrupted:
+            return _CLEANED_UP
+        why = f"the pod was removed: {pods.disruption(pod) or 'somebody has deleted it'}"
+        return End((own and own.exit_code) or 1, (counted and counted.problem) or why)
 
-    async def _job_ended(self) -> str:
-        """Return why Kubernetes goes on with the Job no more; "" if it does."""
+    async def _end_of_job(self) -> End | None:
+        """Return how the Job has ended, None if Kubernetes goes on with it."""
+        deleted = End(1, f"somebody has deleted the Job {self._name}")
         try:
             job = await self._cluster.call("GET", self.path, patience=LEASE)
         except ApiError as error:
             if error.status != MISSING:
                 raise
-            return f"somebody has deleted the Job {self._name}"
-        if "deletionTimestamp" in job["metadata"]:
-            return f"somebody has deleted the Job {self._name}"
-        for condition in job["status"].get("conditions") or ():
-            if condition["type"] in ("Failed", "FailureTarget") and condition.get("reason") != "BackoffLimitExceeded":
-                return f"Kubernetes has ended the Job: {condition.get('reason')}: {condition.get('message')}"
-        return ""
+            return deleted
+        return pods.end_of_job(job) or (deleted if "deletionTimestamp" in job["metadata"] else None)
 
     async def _renew(self) -> None:
         """Move the Job's deadline on. Without this process, Kubernetes ends the Job."""
@@ -276,3 +297,14 @@ class Following:
                 raise
             last = new
             await asyncio.sleep(_RENEW)
+
+
+async def _finish(copying: Mapping[str, asyncio.Task[None]], whole: Container[str]) -> None:
+    """Wait for all the output of the containers in `whole`. The others, which may still run, get little time."""
+    if not copying:
+        return
+    await asyncio.wait(copying.values(), timeout=_HURRY)
+    for name, task in copying.items():
+        if name not in whole:
+            task.cancel()
+    await asyncio.wait(copying.values())

@@ -1,4 +1,4 @@
-"""A pod's status and output."""
+"""The status of a pod and of its Job, and the pod's output."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ import time
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
-from dkronpy.executors.kubernetes.cluster import MISSING, ApiError, Cluster, read_lines
+from dkronpy.executors.kubernetes.cluster import FORBIDDEN, MISSING, ApiError, Attempts, Cluster, read_lines
 from dkronpy.model.times import parse_rfc3339, rfc3339
 from dkronpy.model.units import SECOND
 
-# ---- What a pod's status means for the run.
+# ---- What the status of a pod and of its Job means for the run.
 
 Object = Mapping[str, Any]
 _STARTING: Final = frozenset(("", "ContainerCreating", "PodInitializing"))
@@ -30,6 +30,7 @@ _IMAGE: Final = frozenset(
     )
 )
 _PLAIN: Final = frozenset(("", "Completed", "Error"))
+_LAST_PHASES: Final = ("Succeeded", "Failed")
 
 
 class Trouble(NamedTuple):
@@ -64,6 +65,29 @@ def ended(pod: Object) -> set[str]:
     return {name for name, state in containers(pod) if "terminated" in state}
 
 
+def sidecars(pod: Object) -> set[str]:
+    """Return the containers that run beside the others. Kubernetes restarts them, and ignores their exit codes."""
+    return {item["name"] for item in pod["spec"].get("initContainers") or () if item.get("restartPolicy") == "Always"}
+
+
+def is_pending(pod: Object) -> bool:
+    """Whether some containers have yet to start."""
+    return (pod.get("status") or {}).get("phase", "Pending") == "Pending"
+
+
+def is_initializing(pod: Object) -> bool:
+    """Whether an init container is at work."""
+    running = {name for name, state in containers(pod) if "running" in state} - sidecars(pod)
+    return any(item["name"] in running for item in pod["spec"].get("initContainers") or ())
+
+
+def is_settled(pod: Object) -> bool:
+    """Whether a pod whose own containers have ended has its last phase, which is what its Job counts. It may never get
+    one if the cluster has added a container that goes on."""
+    going_on = {name for name, _ in containers(pod)} - ended(pod) - sidecars(pod)
+    return pod["status"].get("phase") in _LAST_PHASES or bool(going_on)
+
+
 def trouble(pod: Object) -> Trouble | None:
     """Return why a pod does not start, None if it is about to."""
     for condition in _conditions(pod):
@@ -81,13 +105,13 @@ def trouble(pod: Object) -> Trouble | None:
 
 
 def end(pod: Object, names: Iterable[str]) -> End | None:
-    """Return how a pod has ended, None if it has not. It has when all the containers `names` have; others, which the
-    cluster may have added, need not."""
-    status = pod.get("status") or {}
-    if status.get("phase") not in ("Succeeded", "Failed") and not ended(pod).issuperset(names):
+    """Return how a pod has ended, None if it has not. It has when all the containers `names` have; sidecars, and
+    others that the cluster may have added, need not."""
+    status, beside = pod.get("status") or {}, sidecars(pod)
+    if status.get("phase") not in _LAST_PHASES and not (ended(pod) | beside).issuperset(names):
         return None
     over = [(name, state["terminated"]) for name, state in containers(pod) if "terminated" in state]
-    failed = [(name, state) for name, state in over if state.get("exitCode")]
+    failed = [(name, state) for name, state in over if state.get("exitCode") and name not in beside]
     if not failed:
         return End(0) if status.get("phase") != "Failed" else End(1, f"the pod failed: {_said(status)}")
     name, state = min(failed, key=lambda item: item[1].get("finishedAt") or "")
@@ -99,13 +123,26 @@ def end(pod: Object, names: Iterable[str]) -> End | None:
     return End(state["exitCode"], "; ".join(reasons))
 
 
+def end_of_job(job: Object) -> End | None:
+    """Return how a Job has ended, None if it goes on. It names no problem if its pod has simply failed."""
+    for condition in _conditions(job):
+        if condition.get("status") != "True":
+            continue
+        if condition["type"] in ("Complete", "SuccessCriteriaMet"):
+            return End(0)
+        if condition["type"] in ("Failed", "FailureTarget"):
+            simply = condition.get("reason") == "BackoffLimitExceeded"
+            return End(1, "" if simply else f"Kubernetes has ended the Job: {_said(condition)}")
+    return None
+
+
 def disruption(pod: Object) -> str:
     """Return why Kubernetes removes a pod, "" if it doesn't say so."""
     return next((_said(condition) for condition in _conditions(pod) if condition.get("type") == "DisruptionTarget"), "")
 
 
-def _conditions(pod: Object) -> Iterable[Object]:
-    return (pod.get("status") or {}).get("conditions") or ()
+def _conditions(pod_or_job: Object) -> Iterable[Object]:
+    return (pod_or_job.get("status") or {}).get("conditions") or ()
 
 
 def _specified(pod: Object) -> Iterator[Object]:
@@ -120,7 +157,6 @@ def _said(status: Object) -> str:
 
 # ---- Copies the output of a container: live, whole lines, and each of them once, however often the connection breaks.
 
-_FORBIDDEN: Final = 403
 _PAUSE: Final = 0.2
 """Seconds before the log is read on."""
 _PATIENCE: Final = 30
@@ -176,20 +212,21 @@ class ContainerLog:
 
     async def copy(self) -> None:
         """Copy the log until it is complete."""
-        limit, broken, rest = math.inf, False, b""
+        limit, broken, rest, attempts = math.inf, False, b"", Attempts()
         while True:
             complete = self.complete.is_set()
             if complete:
                 limit = min(limit, time.monotonic() + _PATIENCE)
             try:
                 rest = await self._read()
-                broken = False
+                broken, attempts = False, Attempts()
             except ApiError as error:
-                if error.status == _FORBIDDEN:
+                hopeless = not attempts.may_work(error)
+                if hopeless and error.status == FORBIDDEN:
                     raise
                 if error.status != MISSING or broken:  # else the pod went right after its end
                     broken = True
-                    if complete and (not error.passing or time.monotonic() > limit):
+                    if complete and (hopeless or time.monotonic() > limit):
                         print(f"dkron: the rest of the output of container {self._container} is lost: {error}")
                         return
             if complete and not broken:

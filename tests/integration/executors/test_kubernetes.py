@@ -1,8 +1,9 @@
 """The `kubernetes` executor in a cluster.
 
-Building Kubernetes' API server takes too long for CI. Without it, a small server of the tests answers in its place
-(tests/support/api_server.py). After `tests/setup/kubernetes/build.sh`, the same tests run with the real API server and
-the real controller of Jobs. In both cases, a stand-in runs the containers (tests/support/kubelet.py)."""
+Kubernetes' API server takes too long for CI. Without it, a small server of the tests answers in its place
+(tests/support/api_server.py). After `tests/setup/kubernetes/install.sh`, the same tests run with the real API server
+and the real controller of Jobs. In both cases, a stand-in runs the containers (tests/support/kubelet.py).
+"""
 
 from __future__ import annotations
 
@@ -25,12 +26,13 @@ _RUN = """
 import sys
 from pathlib import Path
 from dkronpy.executors import __main__
-from dkronpy.executors.kubernetes import following, options
+from dkronpy.executors.kubernetes import cluster, following, options
 options.FOLDER = Path(sys.argv[1])
 following._FIRST_RENEWAL = 0
 following._LOST = 1
 following._OFTEN = 1
 following._HURRY = 2
+cluster._FORBIDDEN_FOR = 3
 raise SystemExit(__main__.main())
 """
 
@@ -137,6 +139,94 @@ containers:
     run = await start(template_file=str(template))
     assert await run.end() == 4
     assert sorted(run.output.splitlines()) == ["[a] own", "[b] no end", "[first] init"]
+    await gone(cluster)
+
+
+def with_sidecar(script: str, main: str = "true", image: str = "busybox") -> str:
+    sidecar = {"name": "proxy", "image": "busybox", "restartPolicy": "Always", "command": ["sh", "-c", script]}
+    containers = [{"name": "main", "image": image, "command": ["sh", "-c", main]}]
+    return msgspec.json.encode({"initContainers": [sidecar], "containers": containers}).decode()
+
+
+@pytest.mark.parametrize("code", [0, 3])
+async def test_a_sidecar_does_not_decide_the_run(start, cluster, tmp_path, code):
+    """It fails at first, is started again, and fails again when the pod ends."""
+    again, ready = tmp_path / "again", tmp_path / "ready"
+    script = f"[ -e {again} ] || {{ touch {again}; echo first; exit 9; }}; trap 'echo bye; exit 1' TERM; touch {ready}"
+    main = f"until [ -e {ready} ]; do sleep 0.01; done; echo done; exit {code}"
+    run = await start(template=with_sidecar(f"{script}; while :; do sleep 0.05; done", main))
+    assert await run.end() == code
+    assert sorted(run.output.splitlines()) == ["[main] done", "[proxy] bye", "[proxy] first"]
+    await gone(cluster)
+
+
+async def test_a_pod_has_not_started_if_only_its_sidecar_runs(start, cluster):
+    run = await start(template=with_sidecar("exec sleep 1000", image="missing:1"), start_timeout="2s")
+    assert await run.end() == 1
+    assert "has not started in time: the image missing:1 can't be pulled" in run.output
+    await gone(cluster)
+
+
+async def test_an_init_container_may_outlast_the_start_timeout(start, cluster):
+    template = """
+initContainers: [{name: first, image: busybox, command: [sleep, "5"]}]
+containers: [{name: a, image: busybox, command: [echo, done]}]
+"""
+    run = await start(template=template, start_timeout="4s")
+    assert (await run.end(), run.output) == (0, "[a] done\n")
+    await gone(cluster)
+
+
+async def test_a_job_is_complete_although_its_pod_was_cleaned_up(start, cluster, network, tmp_path):
+    go = tmp_path / "go"
+    run = await start("sh", "-c", f"echo begun; until [ -e {go} ]; do sleep 0.01; done")
+    await run.read("begun\n")
+    network.refusing = True
+    network.cut()
+    go.touch()
+    await asyncio.to_thread(until, lambda: cluster.listed("jobs")[0]["status"].get("conditions"), 30, "it is complete")
+    cluster.call("DELETE", f"/api/v1/namespaces/{NAMESPACE}/pods/{cluster.listed('pods')[0]['metadata']['name']}")
+    await asyncio.to_thread(until_gone, cluster, "pods")
+    network.refusing = False
+    assert await run.end() == 0
+    assert run.output.endswith("dkron: the Job is complete, but its pod was removed: some output may be missing\n")
+    await gone(cluster)
+
+
+async def test_an_interrupted_pod_has_failed_although_it_exits_with_0(start, cluster, kubelet):
+    script = "trap 'exit 0' TERM; echo begun; while :; do sleep 0.05; done"
+    run = await start("sh", "-c", script)
+    await run.read("begun\n")
+    await kubelet.pods[cluster.listed("pods")[0]["metadata"]["name"]].evict(grace=20)
+    assert await run.end() == 1
+    assert "dkron: the pod failed: Evicted" in run.output
+    await gone(cluster)
+
+    run = await start("sh", "-c", script)
+    await run.read("begun\n")
+    cluster.call("DELETE", f"/api/v1/namespaces/{NAMESPACE}/pods/{cluster.listed('pods')[0]['metadata']['name']}")
+    assert await run.end() == 1
+    assert run.output.endswith("dkron: the pod was removed: somebody has deleted it\n")
+    await gone(cluster)
+
+
+async def test_a_run_goes_on_while_a_starting_api_server_knows_no_rights(start, cluster, network, tmp_path):
+    go = tmp_path / "go"
+    run = await start("sh", "-c", f"echo begun; until [ -e {go} ]; do sleep 0.01; done; echo end")
+    await run.read("begun\n")
+    bindings = f"/apis/rbac.authorization.k8s.io/v1/namespaces/{NAMESPACE}/rolebindings"
+    binding = cluster.call("GET", f"{bindings}/dkron-jobs")
+    network.refusing = True
+    network.cut()
+    cluster.call("DELETE", f"{bindings}/dkron-jobs")
+    try:
+        await asyncio.sleep(1.5)  # it is away
+        network.refusing = False
+        await asyncio.sleep(1.5)  # it answers 403
+    finally:
+        cluster.call("POST", bindings, binding | {"metadata": {"name": "dkron-jobs"}})
+    go.touch()
+    assert (await run.end(), run.output) == (0, "begun\nend\n")
     await gone(cluster)
 
 

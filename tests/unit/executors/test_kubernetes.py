@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import socket
+from types import SimpleNamespace
 
 import pytest
 
@@ -11,7 +12,7 @@ from dkronpy.executors import found
 from dkronpy.executors.contract import Context
 from dkronpy.executors.kubernetes import cluster
 from dkronpy.executors.kubernetes import pod as pods
-from dkronpy.executors.kubernetes.following import LEASE, deadline, from_image, manifest, new_name
+from dkronpy.executors.kubernetes.following import LEASE, Following, deadline, from_image, manifest, new_name
 from dkronpy.executors.kubernetes.options import KubernetesOptions, read_template
 from dkronpy.executors.kubernetes.pod import End, Position
 from dkronpy.model import executors
@@ -142,7 +143,7 @@ def test_names_fit_into_labels():
 def pod(phase="Pending", *states, **status):
     containers = [{"name": name, "state": state} for name, state in zip("abc", states, strict=False)]
     return {
-        "metadata": {"name": "p"},
+        "metadata": {"name": "p", "uid": "1"},
         "spec": {"containers": [{"name": "a", "image": "nope:1"}]},
         "status": {"phase": phase, "containerStatuses": containers, **status},
     }
@@ -170,6 +171,65 @@ def over(code, **more):
 )
 def test_the_end_of_a_pod(found, end):
     assert pods.end(found, ["a"]) == end
+
+
+class Recorded:
+    """An API server whose Job has these conditions, and whose watch reports these lists of pods."""
+
+    def __init__(self, conditions, *updates):
+        self._conditions, self._updates = conditions, updates
+
+    async def call(self, _method, path, **_options):
+        return (
+            {"items": []} if path.endswith("events") else {"metadata": {}, "status": {"conditions": self._conditions}}
+        )
+
+    async def watch(self, *_arguments, **_options):
+        for update in self._updates:
+            yield update
+
+    async def end(self):
+        made = {"metadata": {"name": "j", "uid": "1", "namespace": "n"}, "spec": {"template": {"spec": {}}}}
+        return await Following(self, made, 600, lambda _age: 0).end()
+
+
+def condition(kind, reason=""):
+    return [{"type": kind, "status": "True", "reason": reason}]
+
+
+@pytest.mark.parametrize(
+    ("conditions", "code", "problem"),
+    [
+        (condition("Complete"), 0, "the Job is complete, but its pod was removed"),
+        (condition("Failed", "BackoffLimitExceeded"), 1, "the pod has failed, and was removed"),
+        (condition("FailureTarget", "DeadlineExceeded"), 1, "Kubernetes has ended the Job: DeadlineExceeded"),
+    ],
+)
+async def test_the_job_decides_if_its_pod_was_never_seen(conditions, code, problem):
+    end = await Recorded(conditions, [], []).end()
+    assert end.exit_code == code
+    assert end.problem.startswith(problem)
+
+
+async def test_a_pod_that_is_seen_late_gives_its_exit_code():
+    assert await Recorded(condition("Failed", "BackoffLimitExceeded"), [], [pod("Failed", over(3))]).end() == End(3)
+
+
+async def test_a_second_pod_does_not_take_the_place_of_the_first():
+    second = pod("Failed", over(3)) | {"metadata": {"name": "o", "uid": "2"}}
+    updates = [pod("Running", {"running": {}})], [second, pod("Succeeded", over(0))]
+    assert await Recorded([], *updates).end() == End(0)
+
+
+@pytest.mark.parametrize(("statuses", "seconds"), [((403,), 10), ((0, 403), 60), ((403, 503, 403), 60)])
+def test_how_long_a_request_may_be_forbidden(monkeypatch, statuses, seconds):
+    monkeypatch.setattr(cluster, "time", clock := SimpleNamespace(monotonic=lambda: 0))
+    attempts = cluster.Attempts()
+    assert all(attempts.may_work(cluster.ApiError("", status)) for status in statuses)
+    clock.monotonic = lambda: seconds - 1
+    assert attempts.may_work(cluster.ApiError("", 403))
+    clock.monotonic = lambda: seconds
+    assert not attempts.may_work(cluster.ApiError("", 403))
 
 
 def waiting(reason, message=""):
