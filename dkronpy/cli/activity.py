@@ -126,6 +126,6 @@ def _print(context: Context, act: Mapping[str, Any]) -> None:
         case Format.TABULAR:
             output.line("\t".join(cell(act.get(key)) for key in _LISTING.keys))
         case Format.JSON:
-            output.line(json.dumps(act, ensure_ascii=False))
+            output.write_utf8(json.dumps(act, ensure_ascii=False) + "\n")
         case Format.YAML:
             output.data([act])

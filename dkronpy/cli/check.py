@@ -8,8 +8,9 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.context import CommandError, Context
-from dkronpy.cli.output import plain
+from dkronpy.cli.output import OutputError, plain
 from dkronpy.cli.parser import add_command, global_options, make_parser
+from dkronpy.cli.streams import discard_output, prepare_streams
 from dkronpy.client import ClientError, Execution, Job
 from dkronpy.model.checks import CheckStatus, worst
 from dkronpy.model.units import SECOND, parse_duration, show_span
@@ -52,14 +53,18 @@ def add_commands(commands: Subcommands) -> None:
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run `check_dkron`. Returns a plugin's exit code: for invalid options 3 (unknown), not argparse's 2 (critical)."""
+    prepare_streams()
     parser = make_parser("check_dkron", _ABOUT, _MORE, parents=[global_options()])
     _add_options(parser)
     try:
         arguments = parser.parse_args(argv)
+        with Context.of(arguments) as context:
+            return check(context, arguments)
     except SystemExit as end:
         return CheckStatus.UNKNOWN.code if end.code else 0
-    with Context.of(arguments) as context:
-        return check(context, arguments)
+    except OutputError:
+        discard_output()
+        return CheckStatus.UNKNOWN.code
 
 
 def _add_options(parser: argparse.ArgumentParser) -> None:

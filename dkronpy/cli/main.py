@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import contextlib
-import io
-import os
 import sys
 from typing import TYPE_CHECKING
 
 from dkronpy.cli.commands import build_parser, words
 from dkronpy.cli.context import CommandError, Context, Exit
 from dkronpy.cli.output import OutputError, plain
+from dkronpy.cli.streams import discard_output, prepare_streams
 from dkronpy.client import ClientError, NotFound, Refused, Unavailable, Untrusted
 
 if TYPE_CHECKING:
@@ -19,9 +17,7 @@ if TYPE_CHECKING:
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Run one command. Returns its exit code (see `Exit`)."""
-    for stream in (sys.stdout, sys.stderr):
-        if isinstance(stream, io.TextIOWrapper):
-            stream.reconfigure(errors="backslashreplace")
+    prepare_streams()
     try:
         given = sys.argv[1:] if argv is None else argv
         arguments = build_parser(*words(given)).parse_args(given)
@@ -33,6 +29,8 @@ def main(argv: Sequence[str] | None = None) -> int:
             except (CommandError, ClientError) as error:
                 context.output.flush()
                 code = _report(error)
+            except UnicodeEncodeError as error:
+                code = _print(_unfit(error), (), Exit.FAILED)
             except ValueError as error:
                 from dkronpy.schedule import ScheduleError  # slow to load
 
@@ -43,8 +41,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     except KeyboardInterrupt:
         code = Exit.INTERRUPTED
     except OutputError as error:
-        # Discard what is still buffered, or the interpreter fails on it again at exit.
-        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+        discard_output()
         code = Exit.PIPE if isinstance(error.__cause__, BrokenPipeError) else _print(str(error), (), Exit.FAILED)
     return code
 
@@ -73,8 +70,15 @@ def _report(error: CommandError | ClientError) -> Exit:
             return _print(str(error), [note, *added], Exit.UNREACHABLE)
 
 
+def _unfit(error: UnicodeEncodeError) -> str:
+    """Explain an argument, a variable or a file name that doesn't fit the locale."""
+    text = error.object[max(error.start - 20, 0) : error.end + 20]
+    return (
+        f"{text!a} doesn't fit the locale's encoding, {sys.getfilesystemencoding()}: set LC_ALL to a locale with the "
+        "text's encoding, such as C.UTF-8"
+    )
+
+
 def _print(message: str, notes: Sequence[str], code: Exit) -> Exit:
-    with contextlib.suppress(BrokenPipeError):
-        sys.stderr.write(f"dkron: {plain(message)}\n" + "".join(f"  {plain(note)}\n" for note in notes))
-        sys.stderr.flush()
+    sys.stderr.write(f"dkron: {plain(message)}\n" + "".join(f"  {plain(note)}\n" for note in notes))
     return code

@@ -181,11 +181,11 @@ class Output:
     def data(self, data: object) -> None:
         """Print an object or a list as JSON or YAML."""
         if self.form is Format.JSON:
-            self.line(json.dumps(data, ensure_ascii=False, indent=2))
+            self.write_utf8(json.dumps(data, ensure_ascii=False, indent=2) + "\n")
         else:
             from dkronpy.cli.yaml_output import to_yaml
 
-            self.write(to_yaml(data))
+            self.write_utf8(to_yaml(data))
 
     def line(self, text: str = "", style: str = "") -> None:
         """Print a line of text. The style only shows on terminals."""
@@ -195,6 +195,10 @@ class Output:
         """Print a text as it is."""
         with _writing():
             sys.stdout.write(text)
+
+    def write_utf8(self, text: str) -> None:
+        """Print JSON or YAML, which are UTF-8 in every locale."""
+        self.write_bytes(text.encode(errors="backslashreplace"))
 
     def write_bytes(self, data: bytes) -> None:
         """Print bytes as they are."""
@@ -262,7 +266,7 @@ def page(text: str) -> bool:
         sys.stdout.flush()
     with subprocess.Popen(command, stdin=subprocess.PIPE, env=environment) as pager:
         with suppress(BrokenPipeError):  # the user left the pager before the end
-            pager.communicate(text.encode(errors="backslashreplace"))
+            pager.communicate(text.encode(sys.stdout.encoding, "backslashreplace"))
         while pager.poll() is None:
             try:
                 pager.wait()

@@ -9,7 +9,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from dkronpy.cli.context import Exit
-from dkronpy.cli.output import Format
+from dkronpy.cli.output import Format, Output
 from dkronpy.cli.terminal import parse_when
 
 if TYPE_CHECKING:
@@ -61,6 +61,12 @@ class Parser(argparse.ArgumentParser):
     def __init__(self, *args: Any, **options: Any) -> None:
         super().__init__(*args, **options)
         self.set_defaults(parser=self)  # the result has the parser of its command
+
+    def print_help(self, file: object = None) -> None:
+        """Raises OutputError."""
+        output = Output(Format.PRETTY)
+        output.write(self.format_help())
+        output.flush()
 
     def parse_args(  # pyrefly: ignore
         self, args: Sequence[str] | None = None, namespace: argparse.Namespace | None = None

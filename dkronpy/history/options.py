@@ -43,7 +43,7 @@ class HistoryOptions:
         if self.password_file is None:
             return self.password or None
         try:
-            text = self.password_file.read_text()
+            text = self.password_file.read_text("utf-8")
         except (OSError, UnicodeDecodeError) as error:
             reason = error.strerror if isinstance(error, OSError) else "it is not text in UTF-8"
             raise HistoryError(

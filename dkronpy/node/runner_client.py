@@ -5,13 +5,13 @@ from __future__ import annotations
 import asyncio
 import os
 import subprocess
-import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from dkronpy.model.order import Ended, ExecutionStatus, Grown, Key, Order, Started
+from dkronpy.runner.child import ROOT, module_command
 from dkronpy.runner.protocol import TOLD_TO_END, Connection, RunnerError
 from dkronpy.runner.shell import inherited
 from dkronpy.runner.slots import Slot
@@ -137,8 +137,8 @@ def _start_runner(spool: Path) -> list[str]:
     Raises: RunnerError.
     """
     done = subprocess.run(
-        [sys.executable, "-m", "dkronpy.runner", "--spool", str(spool.absolute())],
-        cwd=Path(__file__).parents[2],  # makes Python find the runner of this release
+        module_command("dkronpy.runner", "--spool", str(spool.absolute())),
+        cwd=ROOT,
         env=inherited(os.environ),
         stdin=subprocess.DEVNULL,
         capture_output=True,

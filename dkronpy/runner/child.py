@@ -11,8 +11,13 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
-_ROOT: Final = Path(__file__).parents[2]
-"""Makes Python find this release."""
+ROOT: Final = Path(__file__).parents[2]
+"""The working directory in which Python finds this release."""
+
+
+def module_command(module: str, *arguments: str) -> tuple[str, ...]:
+    """Return the command that runs a module of ours in `ROOT`. Jobs and outputs are UTF-8, whatever the locale is."""
+    return (sys.executable, "-X", "utf8", "-m", module, *arguments)
 
 
 async def run_child(module: str, *arguments: str, given: bytes, **options: Any) -> subprocess.CompletedProcess[bytes]:
@@ -23,9 +28,9 @@ async def run_child(module: str, *arguments: str, given: bytes, **options: Any) 
     with open(os.memfd_create("input"), "w+b") as file:  # noqa: ASYNC230
         file.write(given)
         file.seek(0)
-        command = [sys.executable, "-m", module, *arguments]
+        command = module_command(module, *arguments)
         process = subprocess.Popen(  # noqa: ASYNC220
-            command, stdin=file, stdout=subprocess.PIPE, cwd=_ROOT, start_new_session=True, **options
+            command, stdin=file, stdout=subprocess.PIPE, cwd=ROOT, start_new_session=True, **options
         )
     with process:
         try:

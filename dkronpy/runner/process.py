@@ -129,7 +129,6 @@ def _fork(
     account: Account | None, path: str, argv: tuple[str, ...], env: Mapping[str, str], stdin: int, output: int
 ) -> int:
     """Like `_spawn`, which is three times as fast but can't change the user, nor pass on high descriptors."""
-    user, group, groups = account or (None, None, None)
     if account is not None:
         os.fchown(output, account.uid, account.gid)  # lets the process open /dev/stdout
     popen = subprocess.Popen(
@@ -141,9 +140,9 @@ def _fork(
         close_fds=False,  # no descriptor is inheritable
         env=env,
         start_new_session=True,
-        user=user,
-        group=group,
-        extra_groups=groups,
+        user=account.uid if account else None,
+        group=account.gid if account else None,
+        extra_groups=account.groups if account else None,
         preexec_fn=_prepare_child,  # takes no lock, so other threads do no harm
     )
     popen.returncode = 0  # `reap` waits for the process, not Popen

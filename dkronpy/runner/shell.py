@@ -7,7 +7,6 @@ import grp
 import os
 import pwd
 import subprocess
-import sys
 import time
 from collections.abc import Mapping
 from pathlib import Path
@@ -21,6 +20,7 @@ from dkronpy.model.order import Order
 from dkronpy.model.shell import ShellConfig
 from dkronpy.model.times import epoch_text
 from dkronpy.runner import process
+from dkronpy.runner.child import ROOT, module_command
 from dkronpy.runner.directories import Directories
 from dkronpy.runner.spool import SpoolOutput
 
@@ -229,16 +229,13 @@ def _shown(command: str) -> str:
 
 # ---- Executors that have a process of their own: how the runner starts it.
 
-_ROOT = Path(__file__).parents[2]
-"""Makes Python find the executors of this release."""
-
 
 def as_command(order: Order, config: HostedConfig) -> tuple[Order, ShellConfig]:
     """Return the command that runs the executor, and its order. The executor reads the whole order from standard input:
     the job's variables are meant for what it starts, not for its own process."""
     command = ShellConfig(
-        argv=(sys.executable, "-m", "dkronpy.executors", order.executor),
-        cwd=str(_ROOT),
+        argv=module_command("dkronpy.executors", order.executor),
+        cwd=str(ROOT),
         payload=msgspec.msgpack.encode(order),
         timeout=config.timeout,
         grace=config.grace,

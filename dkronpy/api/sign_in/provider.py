@@ -275,7 +275,7 @@ class Provider:
         if path is None:
             return self.settings.oidc_client_secret
         try:
-            return path.read_text().strip()
+            return path.read_text("utf-8").strip()
         except (OSError, UnicodeDecodeError) as error:
             reason = error.strerror if isinstance(error, OSError) else "it is not text in UTF-8"
             raise ProviderError(f"oidc-client-secret-file {path} can't be read: {reason}") from None

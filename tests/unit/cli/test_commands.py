@@ -58,6 +58,7 @@ def test_job_list_imports_only_what_it_needs(server: FakeServer) -> None:
     assert {name for name in loaded if name.startswith("dkronpy.")} == {
         *("dkronpy.cli", "dkronpy.client", "dkronpy.model"),
         *(f"dkronpy.cli.{name}" for name in ("main", "commands", "parser", "context", "output", "terminal")),
+        "dkronpy.cli.streams",
         *(f"dkronpy.cli.{name}" for name in ("tools", "jobs", "job_details", "schedules")),
         *(f"dkronpy.client.{name}" for name in ("api", "connection", "encoding", "transport", "values")),
         "dkronpy.model.units",
