@@ -397,6 +397,7 @@ class Agent:
             self._gossip.set_tags(tags_of(self.settings, self._executors.announced))
         except GossipError as error:
             log.error("the new tags are invalid, the old ones stay in use: %s", error)
+            self._invalid_settings = [f"the tags are invalid: {error}"]
 
     def _new_executors(self) -> None:
         """Handle a change in what this node can run."""

@@ -362,6 +362,7 @@ class Server:
             leader=self.leader,
             leading=self.leading,
             faults=faults,
+            failing_members=self._failing_members,
             inquiry=Inquiry(self._settings().node_name, self._known, report, self._ask_for_faults),
             now=self._cluster_time,
         )
@@ -373,7 +374,28 @@ class Server:
 
     def risks(self) -> Faults:
         """Return the faults that deserve an alarm, although this server works."""
-        return {"activity-log": self._archive_faults(), "job-dir": self._directory_faults()}
+        unshared = {*self._catalog.secrets.unshared(), *self._catalog.channels.unshared()}  # this server can read them
+        return {
+            "activity-log": self._archive_faults(),
+            "etcd": [] if self.replication is None else [*filter(None, self.replication.here.warnings.values())],
+            "job-dir": self._directory_faults(),
+            "missing": [fault for fault in self._missing() if fault not in unshared],
+            "trigger-files": [self.trigger_files.fault] if self.trigger_files.fault else [],
+        }
+
+    def _failing_members(self) -> Mapping[str, str]:
+        """Return a message for each member of the store that does not work, by its name or address."""
+        return self._store.members_failing if self.replication is None else self.replication.failing_members()
+
+    def _missing(self) -> list[str]:
+        """Return what jobs and channels need, and this server lacks or has alone."""
+        processors = [
+            f"jobs have the processor {name}, which this server lacks: install its package on every server"
+            for name in sorted(self.mirror.processors)
+            if not is_known(name)
+        ]
+        channels = channel_faults(self.mirror, self._catalog.channels, self._settings())
+        return channels + processors + self._catalog.secrets.faults()
 
     def _archive_faults(self) -> list[str]:
         return [] if self._activity_log is None or self._activity_log.fault is None else [self._activity_log.fault]
@@ -394,15 +416,8 @@ class Server:
         archive = self._archive_faults()
         # The problems themselves name jobs, and anybody may read warnings.
         directory = [f"{fault}: GET /v1/sources and the log say why" for fault in self._directory_faults()[:1]]
-        channels = channel_faults(self.mirror, self._catalog.channels, self._settings())
-        processors = [
-            f"jobs have the processor {name}, which this server lacks: install its package on every server"
-            for name in sorted(self.mirror.processors)
-            if not is_known(name)
-        ]
-        risks = [] if self.replication is None else self.replication.warnings()
-        secrets, dkron = self._catalog.secrets.faults(), self._successor.warnings()
-        return store + risks + archive + directory + channels + processors + secrets + dkron
+        risks = [*self._store.members_failing.values()] if self.replication is None else self.replication.warnings()
+        return store + risks + archive + directory + self._missing() + self._successor.warnings()
 
     # ---- background work
 
@@ -411,6 +426,7 @@ class Server:
         optional = [part.run for part in (self.job_directory, self._activity_log) if part is not None]
         parts = [
             self.mirror.run,
+            self._store.watch_members,
             self._prune,
             self._keep_audit_log,
             self._index_outputs,

@@ -239,7 +239,8 @@ class TriggerWatcher:
         self._requests = requests
         self._now = now
         self._wake = asyncio.Event()
-        self._failing = ""
+        self.fault = ""
+        """Why the last scan failed; empty if it did not."""
         self._stuck: set[str] = set()
 
     def wake(self) -> None:
@@ -347,6 +348,6 @@ class TriggerWatcher:
 
     def _report(self, failing: str) -> None:
         """Log when handling trigger files starts to fail."""
-        if failing and failing != self._failing:
+        if failing and failing != self.fault:
             log.warning("cannot handle trigger files, retrying: %s", ascii(failing))
-        self._failing = failing
+        self.fault = failing

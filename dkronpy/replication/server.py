@@ -154,6 +154,12 @@ class Replication:
         risk = rules.risk(here.membership, here.members) if here.quorum else ""
         return [warning for warning in (risk, *here.warnings.values()) if warning]
 
+    def failing_members(self) -> dict[str, str]:
+        """Return a message for each server that has a vote in the store but does not work, by its name."""
+        here = self.here
+        absent = rules.absent(here.membership, here.members) if here.quorum else ()
+        return dict.fromkeys(absent, rules.risk(here.membership, here.members)) if absent else {}
+
     async def remove(self, name: str) -> None:
         """Take the seat of a node that is gone, if it has one. Raises ReplicationError and StoreError."""
         if self.here.membership.stage is not Stage.MEMBER:

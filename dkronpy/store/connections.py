@@ -16,7 +16,7 @@ from dkronpy.tls.outgoing import TlsFiles, UnusableFile, client_context
 
 if TYPE_CHECKING:
     import ssl
-    from collections.abc import Callable, Sequence
+    from collections.abc import Awaitable, Callable, Sequence
 
     from dkronpy.store.contract import StoreAccess
 
@@ -203,6 +203,17 @@ class Failover(ABC, Generic[M, C]):
             return Unavailable(f"{self._store} can't be reached: {'; '.join(reasons)}")
         finally:
             self._connecting = None
+
+
+async def failing(machines: Sequence[M], trouble: Callable[[M], Awaitable[str]]) -> dict[str, str]:
+    """Ask all machines at once, and return what `Store.failing_members` does. `trouble` returns why one does not work,
+    or nothing."""
+    reasons = await asyncio.gather(*map(trouble, machines))
+    return {
+        str(machine): f"the store's member at {machine} does not work: {why}"
+        for machine, why in zip(machines, reasons, strict=True)
+        if why
+    }
 
 
 # ---- Taking turns at a slow store whose transactions fail if another server's comes first.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field
 from typing import TYPE_CHECKING, Final
 
@@ -167,6 +167,11 @@ class Store(ABC):
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
         """Apply all operations if all guards hold, atomically and durably. Return the keys' new revision. Raises
         Conflict, TooLarge, StoreFull, Unavailable (nothing was written) or OutcomeUnknown."""
+
+    async def failing_members(self) -> Mapping[str, str]:
+        """Return a message for each machine of the store that does not work, by its address, as far as this kind of
+        store can tell. The store may work without them. Raises Unavailable."""
+        return {}
 
 
 # ---- Splits many changes into commits that every store accepts.

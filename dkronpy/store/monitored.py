@@ -6,7 +6,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import time
-from collections.abc import AsyncGenerator, Sequence
+from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
@@ -22,6 +22,8 @@ log = logging.getLogger(__name__)
 CALM: Final = 10.0
 """Seconds without a failure after which a store that answers works again. One that is throttled or denies a right still
 answers some calls."""
+ROLL_CALL: Final = 15.0
+"""Seconds between two looks at the store's members."""
 
 
 class MonitoredStore(Store):
@@ -31,6 +33,8 @@ class MonitoredStore(Store):
         self._store = store
         self.failure: str | None = None
         """The newest error while the store does not work, else None."""
+        self.members_failing: Mapping[str, str] = {}
+        """What `failing_members` has last returned."""
         self._since = 0.0
         self._failures = 0
         self._calm: asyncio.TimerHandle | None = None
@@ -77,6 +81,20 @@ class MonitoredStore(Store):
             async for events in self._store.watch(prefix, revision):
                 self._answered()
                 yield events
+
+    async def watch_members(self) -> None:
+        """Keep `members_failing` up to date until cancelled. The store must be open."""
+        while True:
+            try:
+                before, self.members_failing = self.members_failing, await self._store.failing_members()
+            except Unavailable as error:
+                log.debug("can't ask the store about its members: %s", error)
+            else:
+                for member in sorted(self.members_failing.keys() - before.keys()):
+                    log.warning("%s", self.members_failing[member])
+                if before and not self.members_failing:
+                    log.info("all members of the store work again")
+            await asyncio.sleep(ROLL_CALL)
 
     @contextmanager
     def _noted(self) -> Generator[None]:

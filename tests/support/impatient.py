@@ -14,6 +14,7 @@ from dkronpy.cli.main import main
 from dkronpy.leader import leader
 from dkronpy.planning.board import Board
 from dkronpy.planning.step import Step
+from dkronpy.store import monitored
 from tests.support.held_back import hold_back
 
 LASTING: Final = 10.0
@@ -21,6 +22,7 @@ LASTING: Final = 10.0
 WAITS: Final[dict[ModuleType, dict[str, float]]] = {
     alarms: {"OVER": 2.0, "LASTING": 3.0, "HISTORY_AWAY": 3.0},
     inquiry: {"ROUND": 1.0},
+    monitored: {"ROLL_CALL": 1.0},
     status: {"DISK_INTERVAL": 0.5},
     standstill: {"LASTING": LASTING, "OBJECTION": 5.0, "TAKE_OVER": 60.0, "AGAIN": 2.0, "OVER": 2.0},
     watchdog: {

@@ -164,8 +164,6 @@ OUT_OF_TOUCH: Final = 60.0
 STUCK: Final = 120.0
 DEFERRED: Final = 900.0
 """Mail servers may defer the first message of a new sender for some minutes."""
-CLOCK_OFF: Final = 2.0
-"""By how many seconds the clock of a node may be off, as for the leader's log."""
 LONG_PAUSE: Final = 86400 * SECOND
 
 _NAMED: Final = 5
@@ -176,6 +174,8 @@ _UNHEARD: Final = (
     "after the repair."
 )
 
+STORE: Final = "store"
+"""The alarm about members of the store."""
 OF_LEADER: Final = frozenset(
     {"channel", "history", "node", "node-clock", "pause", "server", "standby", "starts", "switch", UNTAGGED}
 )
@@ -185,32 +185,34 @@ OF_LEADER: Final = frozenset(
 def cluster_faults(
     nodes: Sequence[Member],
     drained: Collection[str],
-    offsets: Mapping[str, float],
+    failing_members: Mapping[str, str],
     history_away: float,
     pause: Pause | None,
     now: int,
 ) -> dict[str, Fault]:
-    """Return the faults that the leader reports. `offsets` has the seconds by which each node's clock is ahead, and
-    `history_away` those for which the history has not been writable."""
+    """Return the faults that the leader reports. `failing_members` has a message for each member of the store that
+    does not work, and `history_away` the seconds for which the history has not been writable."""
     faults = {
         f"node/{node.name}": Fault(
             f"The node {node.name} is gone.",
             "It gets no runs, and those that were on it are lost unless it comes back soon. "
-            "Check its machine and its network. If you have removed it for good, this ends after a day.",
+            "Check its machine and its network. If you have removed it for good, this ends after a day."
+            + (f" {sentence(failing_members[node.name])}" if node.name in failing_members else ""),
             LASTING,
             node.name,
         )
         for node in nodes
         if node.status is MemberStatus.FAILED and node.name not in drained
     }
-    for name, offset in offsets.items():
-        if abs(offset) > CLOCK_OFF:
-            where = "ahead of" if offset > 0 else "behind"
-            faults[f"node-clock/{name}"] = Fault(
-                f"The clock of the node {name} is {abs(offset):.0f} s {where} the leader's.",
-                "Its jobs start on time but see the wrong time. Set its clock, and keep it right with NTP.",
-                LASTING,
-            )
+    gone = {node.name for node in nodes if node.status is MemberStatus.FAILED}  # they have an alarm, or are drained
+    if failing := sorted({text for member, text in failing_members.items() if member not in gone}):
+        faults[STORE] = Fault(
+            "A member of the store does not work.",
+            f"{sentences(failing)} Jobs run, but one more failure may stop them all. Repair or replace the member. If "
+            "you have removed one of an outside store, take it out of backend-machine.",
+            LASTING,
+            live=True,
+        )
     if history_away > 0:
         faults["history"] = Fault(
             "The run history can't be written.",

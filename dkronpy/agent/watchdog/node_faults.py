@@ -52,16 +52,40 @@ KINDS: Final = {
         "The disks of several nodes are nearly full",
         "Without space, no job starts there. Free some space; on a server, you can keep less history (retention-…)",
     ),
+    "etcd": FaultKind(
+        "{node} has a problem with the embedded store",
+        "Several servers have a problem with the embedded store",
+        "To see its members: dkron cluster status",
+        cause="disk",
+        few=1,
+    ),
     "job-dir": FaultKind(
         "{node} can't apply its job directory",
         "Several servers can't apply their job directories",
         "Until that is repaired, these jobs stay as they were. To check the files: dkron config check DIRECTORY",
         few=1,
     ),
+    "missing": FaultKind(
+        "{node} lacks something that jobs or channels need",
+        "Several servers lack something that jobs or channels need",
+        few=1,
+    ),
+    "node-clock": FaultKind(
+        "The clock of the node {node} is wrong",
+        "The clocks of several nodes differ from the leader's",
+        "Its jobs start on time but see the wrong time. Set its clock, and keep it right with NTP",
+        cause="clock",
+    ),
     "runner": FaultKind(
         "{node} can't start jobs",
         "Several nodes can't start jobs",
         "Check the machine's memory, its limit of processes, and the data directory",
+        cause="disk",
+    ),
+    "trigger-files": FaultKind(
+        "{node} can't handle trigger files",
+        "Several servers can't handle trigger files",
+        "Their runs wait. Check that trigger-dir is there, and that the server's user may write to it",
         cause="disk",
     ),
     "unreachable": FaultKind(
@@ -72,8 +96,19 @@ KINDS: Final = {
 }
 """By the part of the alarm's name before the slash. Other kinds that a node tells are left out."""
 
+CLOCK_OFF: Final = 2.0
+"""By how many seconds the clock of a node may be off, as for the leader's log."""
 _NAMED: Final = 20
 """How many nodes a shared alarm names."""
+
+
+def wrong_clocks(offsets: Mapping[str, float]) -> dict[str, Faults]:
+    """Return the faults of the nodes whose clocks are off. `offsets` has the seconds by which each is ahead."""
+    return {
+        node: {"node-clock": [f"it is {abs(offset):.0f} s {'ahead of' if offset > 0 else 'behind'} the leader's"]}
+        for node, offset in offsets.items()
+        if abs(offset) > CLOCK_OFF
+    }
 
 
 def node_faults(told: Mapping[str, Faults], raised: Collection[str], silenced: Collection[str]) -> dict[str, Fault]:

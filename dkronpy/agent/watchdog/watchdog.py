@@ -17,6 +17,7 @@ from dkronpy import __version__
 from dkronpy.agent.status import Faults
 from dkronpy.agent.watchdog.alarms import (
     OF_LEADER,
+    STORE,
     AlarmKeeper,
     Fault,
     cluster_faults,
@@ -30,7 +31,7 @@ from dkronpy.agent.watchdog.alarms import (
 )
 from dkronpy.agent.watchdog.growth import GrowthWatcher, was_alone
 from dkronpy.agent.watchdog.inquiry import Inquiry
-from dkronpy.agent.watchdog.node_faults import KINDS, node_faults
+from dkronpy.agent.watchdog.node_faults import KINDS, node_faults, wrong_clocks
 from dkronpy.agent.watchdog.standstill import Standstill, StandstillReporter
 from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.mirror import Mirror, Versioned
@@ -218,8 +219,8 @@ CALLED: Final = 90.0
 @dataclass(frozen=True)
 class Surroundings:
     """What the watchdog of a server reads. `faults` returns what is wrong with this server, and `inquiry` knows that
-    of all nodes. `offsets` returns the seconds by which each node's clock is ahead of the
-    leader's, and `now` the cluster's time in ns."""
+    of all nodes. `failing_members` returns that of the store's members, `offsets` the seconds by which each node's
+    clock is ahead of the leader's, and `now` the cluster's time in ns."""
 
     settings: Settings
     mirror: Mirror
@@ -231,6 +232,7 @@ class Surroundings:
     leading: Callable[[], bool]
     faults: Callable[[], Faults]
     inquiry: Inquiry
+    failing_members: Callable[[], Mapping[str, str]]
     now: Callable[[], int]
 
 
@@ -346,7 +348,7 @@ class Watchdog:
         faults = cluster_faults(
             around.nodes(),
             mirror.drains.keys(),
-            around.offsets(),
+            around.failing_members(),
             0.0 if lead is None else lead.history_away(),
             None if mirror.pause is None or mirror.dormant else mirror.pause.value,
             around.now(),
@@ -397,6 +399,8 @@ class Watchdog:
         """Return the current faults of all nodes, by the name of their alarm."""
         mirror, now = self._around.mirror, self._around.now()
         told = {node: faults for node, faults in self._around.inquiry.faults().items() if faults}
+        for node, faults in wrong_clocks(self._around.offsets()).items():
+            told[node] = {**told.get(node, {}), **faults}
         silences = [one.value for one in mirror.silences.values() if silent_until(one.value, now) is not None]
         general = [silence for silence in silences if silence.nodes and not silence.channels]
         silenced = {node for node in told if any(silence.covers("", (node,), "") for silence in general)}
@@ -418,9 +422,13 @@ class Watchdog:
         """Return whether this server raises and ends this kind of alarm; None if any server may. A leader of 0.2.0 asks
         no nodes, so the first newer server stands in for it."""
         around = self._around
-        if kind in KINDS and around.inquiry.is_old(around.leader() or ""):
+        if kind in OF_LEADER:
+            return around.leading()
+        if kind not in KINDS and kind != STORE:
+            return None
+        if around.inquiry.is_old(around.leader() or ""):
             return self._name == min(name for name in self._alive(servers=True) if not around.inquiry.is_old(name))
-        return around.leading() if kind in KINDS or kind in OF_LEADER else None
+        return around.leading()
 
     # ---- others
 

@@ -152,6 +152,16 @@ class Machines:
         """Send a GET that Consul may answer only after `seconds`. 404 is an answer. Raises CallFailed."""
         return await self._try("GET", path, None, {200, 404}, seconds + self._seconds)
 
+    async def trouble(self, address: str) -> str:
+        """Return why the machine at one of the addresses can't serve calls, or nothing."""
+        url = f"{self._urls[self._addresses.index(address)]}status/leader"
+        try:
+            async with asyncio.timeout(self._seconds), self._session.get(url, allow_redirects=False) as response:
+                body = await response.read()
+        except (aiohttp.ClientError, OSError) as error:
+            return str(error) or f"no answer within {self._seconds:g} s"
+        return "it knows no leader" if response.status >= 500 or body.strip() == b'""' else ""
+
     @property
     def _address(self) -> str:
         return self._addresses[self._turn % len(self._addresses)]

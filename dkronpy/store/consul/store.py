@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 from dkronpy.store.connections import CommitTasks, split_machines, tls_context
 from dkronpy.store.consul.log import HEAD, ConsulLog, KeyChange, Segment, encode_changes
 from dkronpy.store.consul.machines import PORT, ROOT, Machines
+from dkronpy.store.consul.members import ConsulMembers
 from dkronpy.store.consul.transactions import (
     MAX_BODY,
     Op,
@@ -71,7 +72,9 @@ class ConsulStore(Store):
         except BaseException:
             await machines.close()
             raise
-        self._opened = _OpenConsul(machines, log, Watches(log, self._access.patience))
+        self._opened = _OpenConsul(
+            machines, log, Watches(log, self._access.patience), ConsulMembers(machines, self._addresses)
+        )
 
     async def close(self) -> None:
         parts, self._opened = self._opened, None
@@ -110,6 +113,9 @@ class ConsulStore(Store):
 
     def watch(self, prefix: str, revision: int) -> AsyncIterator[Sequence[Event]]:
         return self._require_open().watches.watch(prefix, revision)
+
+    async def failing_members(self) -> dict[str, str]:
+        return await self._require_open().members.failing()
 
     def _require_open(self) -> _OpenConsul:
         if self._opened is None:
@@ -156,6 +162,7 @@ class _OpenConsul:
     machines: Machines
     log: ConsulLog
     watches: Watches
+    members: ConsulMembers
 
 
 class _Transaction:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 import grpc
 from aetcd import rpc
 
-from dkronpy.store.connections import Failover, Failure, connect_timeout, split_machines
+from dkronpy.store.connections import Failover, Failure, connect_timeout, failing, split_machines
 from dkronpy.store.contract import OutcomeUnknown, StoreError, Unavailable
 from dkronpy.tasks import uncancelled
 from dkronpy.tls.grpc import channel_credentials
@@ -147,6 +147,21 @@ class Connection:
         numbers = status.version.partition("-")[0].split(".")
         return tuple(map(int, numbers)) if all(map(str.isdecimal, numbers)) else None
 
+    async def members(self) -> list[str]:
+        """Return the `host:port` that each voting member advertises; nothing if etcd keeps that from this user. Raises
+        Unavailable."""
+        try:
+            with calling():
+                answer = await rpc.ClusterStub(self._channel).MemberList(
+                    rpc.MemberListRequest(), timeout=self._seconds, metadata=self.metadata
+                )
+        except rpc.AioRpcError as error:
+            if failure(error) is Failure.REJECTED:
+                return []
+            raise Unavailable(f"etcd does not name its members: {message(error)}") from error
+        urls = (member.clientURLs[0] for member in answer.members if member.clientURLs and not member.isLearner)
+        return [url.partition("://")[2].rstrip("/") for url in urls if url.startswith("http")]
+
     async def takes(self, operations: int) -> bool:
         """Return whether a transaction may have this many operations: try it with reads."""
         reads = [{"request_range": {"key": b"\0", "keys_only": True}}] * operations
@@ -254,12 +269,7 @@ class Machines(Failover[str, Connection]):
 
     async def _connect(self, machine: str) -> Connection:
         """Connect, and check that the member can answer a read that needs a majority of the members."""
-        if self._tls and not machine.startswith(SOCKET):
-            renewed = await asyncio.to_thread(credentials, self._access)
-            channel = rpc.secure_channel(machine, renewed, options=_OPTIONS)
-        else:
-            channel = rpc.insecure_channel(machine, options=_OPTIONS)
-        connection = Connection(machine, channel, self._access.timeout)
+        connection = Connection(machine, await self._channel(machine), self._access.timeout)
         self.connections = {each for each in self.connections if not each.closed} | {connection}
         try:
             with calling():
@@ -279,3 +289,35 @@ class Machines(Failover[str, Connection]):
             await connection.close()
             raise
         return connection
+
+    async def _channel(self, machine: str) -> rpc.Channel:
+        if self._tls and not machine.startswith(SOCKET):
+            renewed = await asyncio.to_thread(credentials, self._access)
+            return rpc.secure_channel(machine, renewed, options=_OPTIONS)
+        return rpc.insecure_channel(machine, options=_OPTIONS)
+
+    async def failing_members(self) -> dict[str, str]:
+        """Do what `Store.failing_members` does. If the settings name only some members, also ask all at the addresses
+        that they advertise. These only count if most of them work, because they may be for another network."""
+        members = await (await self.connection()).members()
+        faults = await failing(self._machines, self._trouble) if len(self._machines) > 1 else {}
+        if len(members) > len(self._machines):
+            advertised = await failing(members, self._trouble)
+            if 2 * len(advertised) < len(members):
+                faults |= advertised
+        return faults
+
+    async def _trouble(self, machine: str) -> str:
+        """Return why a member can't serve a read, or nothing. This sends no password: a refusal is an answer, too."""
+        channel = await self._channel(machine)
+        try:
+            with calling():
+                request = rpc.RangeRequest(key=b"\0", keys_only=True)
+                await rpc.KVStub(channel).Range(request, timeout=self._access.timeout, metadata=_NEEDS_LEADER)
+        except rpc.AioRpcError as error:
+            silent = error.code() in (rpc.StatusCode.UNAVAILABLE, rpc.StatusCode.DEADLINE_EXCEEDED)
+            if silent and "leader changed" not in message(error):
+                return message(error).rpartition("last error: ")[2].rpartition(f"{machine}: ")[2]
+        finally:
+            await channel.close()
+        return ""

@@ -150,6 +150,9 @@ class EtcdStore(Store):
             self._watches.discard(watch)
             watch.caught_up.set()
 
+    async def failing_members(self) -> dict[str, str]:
+        return await self._machines().failing_members()
+
     def _machines(self) -> Machines:
         if self._opened is None:
             raise Unavailable("the store is not open")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+import logging
 import re
 from collections import deque
 from dataclasses import dataclass
@@ -12,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 from redis.asyncio.connection import Connection, SSLConnection
 from redis.exceptions import AuthenticationError, BusyLoadingError, RedisError, ResponseError
 
-from dkronpy.store.connections import Failover, Failure, connect_timeout, split_machine, tls_context
+from dkronpy.store.connections import Failover, Failure, connect_timeout, failing, split_machine, tls_context
 from dkronpy.store.contract import OutcomeUnknown, StoreError, Unavailable
 from dkronpy.store.redis.data import COMMIT, PAGE, STATE
 
@@ -22,6 +23,8 @@ if TYPE_CHECKING:
 
     from dkronpy.store.contract import StoreAccess
     from dkronpy.store.redis.data import Command
+
+log = logging.getLogger(__name__)
 
 # ---- A connection to a Redis server or a Sentinel, and the errors that it answers.
 
@@ -166,6 +169,7 @@ PORT: Final = 6379
 SENTINEL_PORT: Final = 26379
 OLDEST: Final = (6, 2)
 
+_FAILURES: Final = (RedisError, OSError, StoreError, CommandRejected)
 _UNBOUNDED: Final[Mapping[str, Any]] = {"socket_timeout": None, "socket_connect_timeout": None}
 
 
@@ -235,7 +239,7 @@ class Machines(Failover[Machine, Wire]):
             return await self._reach(machine)
         except TimeoutError as error:
             raise Unavailable(f"no answer within {self._connect_timeout:g} s") from error
-        except (RedisError, OSError, StoreError, CommandRejected) as error:
+        except _FAILURES as error:
             why = message(error)
             if why.startswith(("NOAUTH", "WRONGPASS")):
                 why += ": check backend-username and backend-password"
@@ -261,30 +265,60 @@ class Machines(Failover[Machine, Wire]):
         return wire
 
     async def _named(self, sentinel: Machine) -> Machine:
-        """Return the master that a Sentinel names. Log in only if the Sentinel demands it."""
-        try:
-            master = await self._ask(sentinel, {})
-        except (RedisError, CommandRejected) as error:
-            if not message(error).startswith(("NOAUTH", "NOPERM")):
-                raise
-            try:
-                master = await self._ask(sentinel, self._sentinel_login)
-            except (RedisError, CommandRejected) as refusal:
-                raise Unavailable(
-                    f"the Sentinel rejects the login, {message(refusal)}: set backend-sentinel-password, and "
-                    "backend-sentinel-username if it has users"
-                ) from refusal
+        """Return the master that a Sentinel names."""
+        master = await self._ask(sentinel, "GET-MASTER-ADDR-BY-NAME")
         if master is None:
             raise Unavailable(f"Sentinel knows no master named {sentinel.master}")
         return Machine(master[0].decode(), int(master[1]), sentinel.tls)
 
-    async def _ask(self, sentinel: Machine, login: Mapping[str, Any]) -> Any:
-        """Return the address of the master, or None. Raises RedisError, OSError, Unavailable, CommandRejected."""
-        wire = await self._open(sentinel, login)
+    async def _ask(self, sentinel: Machine, question: str) -> Any:
+        """Return a Sentinel's answer about its master. Log in only if it demands that. Raises RedisError, OSError,
+        StoreError, CommandRejected."""
+        command = (f"SENTINEL {question}", sentinel.master)
         try:
-            return await wire.call("SENTINEL GET-MASTER-ADDR-BY-NAME", sentinel.master, seconds=self._connect_timeout)
+            return await self._call_once(sentinel, {}, command)
+        except (RedisError, CommandRejected) as error:
+            if not message(error).startswith(("NOAUTH", "NOPERM")):
+                raise
+        try:
+            return await self._call_once(sentinel, self._sentinel_login, command)
+        except (RedisError, CommandRejected) as refusal:
+            raise Unavailable(
+                f"the Sentinel rejects the login, {message(refusal)}: set backend-sentinel-password, and "
+                "backend-sentinel-username if it has users"
+            ) from refusal
+
+    async def _call_once(self, machine: Machine, login: Mapping[str, Any], command: Sequence[str]) -> Any:
+        wire = await self._open(machine, login)
+        try:
+            return await wire.call(*command, seconds=self._connect_timeout)
         finally:
             await wire.close()
+
+    async def failing_members(self) -> dict[str, str]:
+        """Do what `Store.failing_members` does, for the machines in the settings and those that Sentinels know."""
+        await self._renew_tls()
+        faults = await failing(self._machines, self._trouble) if len(self._machines) > 1 else {}
+        sentinel = next((one for one in self._machines if one.master and str(one) not in faults), None)
+        if sentinel is None:
+            return faults
+        for question in ("REPLICAS", "SENTINELS"):
+            try:
+                faults = _down(await self._ask(sentinel, question)) | faults
+            except _FAILURES as error:
+                log.debug("the Sentinel at %s does not name its %s: %s", sentinel, question.lower(), message(error))
+        return faults
+
+    async def _trouble(self, machine: Machine) -> str:
+        """Return why a server or a Sentinel could not stand in for another one, or nothing."""
+        try:
+            if machine.master:
+                await self._named(machine)
+                return ""
+            info = parsed((await self._call_once(machine, self._login, ("INFO", "replication"))).decode())
+        except _FAILURES as error:
+            return message(error) or f"no answer within {self._connect_timeout:g} s"
+        return "it has lost its master" if info.get("master_link_status") == "down" else ""
 
     async def _open(self, machine: Machine, login: Mapping[str, Any]) -> Wire:
         kind = _TlsConnection if self._tls is not None else Connection
@@ -302,6 +336,17 @@ class Machines(Failover[Machine, Wire]):
         wire = Wire(machine, connection)
         self._wires = {wire for wire in self._wires if not wire.closed} | {wire}
         return wire
+
+
+def _down(listed: Sequence[Sequence[bytes]]) -> dict[str, str]:
+    """Return a message for each replica or Sentinel in a Sentinel's answer that does not work, by its address."""
+    faults: dict[str, str] = {}
+    for words in listed:
+        about = {name.decode(): value.decode() for name, value in zip(words[::2], words[1::2], strict=True)}
+        machine = Machine(about["ip"], int(about["port"]))
+        if "s_down" in about["flags"] or about.get("master-link-status") == "err":
+            faults[str(machine)] = f"the store's member at {machine} does not work, as a Sentinel reports"
+    return faults
 
 
 def script_call(script: str, arguments: Command) -> Command:

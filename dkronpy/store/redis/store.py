@@ -117,6 +117,9 @@ class RedisStore(Store):
         command = script_call(COMMIT, commit_arguments(guards, operations))
         return await self._commits.run(self._transact(self._log().machines, guards, command))
 
+    async def failing_members(self) -> dict[str, str]:
+        return await self._log().machines.failing_members()
+
     def _log(self) -> _Log:
         if self._opened is None:
             raise Unavailable("the store is not open")

@@ -62,6 +62,7 @@ class Session:
     ) -> None:
         """`login` is `user:password`."""
         self._addresses = addresses
+        self._tls = tls
         self._seconds = seconds
         self._loop = asyncio.get_running_loop()
         self._up = asyncio.Event()
@@ -150,6 +151,21 @@ class Session:
             return "it is too slow"
         reasons = self._network.reasons
         return "; ".join(f"{each}: {reasons.get(each, 'no such host, or not tried yet')}" for each in self._addresses)
+
+    async def trouble_at(self, address: str) -> str:
+        """Return why a member does not serve clients, or nothing. `srvr` is the command that is allowed by default."""
+        host, _, port = address.rpartition(":")
+        try:
+            async with asyncio.timeout(self._seconds):
+                reader, writer = await asyncio.open_connection(host.strip("[]"), int(port), ssl=self._tls)
+                try:
+                    writer.write(b"srvr")
+                    status = await reader.readline()
+                finally:
+                    writer.transport.abort()
+        except OSError as error:
+            return str(error) or f"no answer within {self._seconds:g} s"
+        return "it is not part of a majority" if b"not currently serving" in status else ""
 
     async def connected(self) -> None:
         """Wait for a connection. Raises Unavailable."""

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final
 
 from kazoo.security import CREATOR_ALL_ACL, OPEN_ACL_UNSAFE
 
-from dkronpy.store.connections import split_machines, tls_context
+from dkronpy.store.connections import failing, split_machines, tls_context
 from dkronpy.store.contract import Store, TooLarge, Unavailable, check_size
 from dkronpy.store.watches import Watches
 from dkronpy.store.zookeeper.replica import Replica
@@ -123,6 +123,11 @@ class ZooKeeperStore(Store):
             )
         parts = self._require_open()
         return await parts.writer.commit(parts.replica, guards, operations)
+
+    async def failing_members(self) -> dict[str, str]:
+        """Only knows the members in the settings, because ZooKeeper's own list often lacks their ports for clients."""
+        session = self._require_open().session
+        return await failing(self._addresses, session.trouble_at) if len(self._addresses) > 1 else {}
 
     def _require_open(self) -> _OpenSession:
         if self._opened is None:

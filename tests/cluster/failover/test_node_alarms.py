@@ -13,6 +13,7 @@ import pytest
 from tests.cluster.failover.test_watchdog import alarms, stuck
 from tests.support.certificates import Authority
 from tests.support.cluster import Cluster, ClusterNode
+from tests.support.etcd import running_cluster
 from tests.support.mail_server import MailServer, mail_server
 from tests.support.processes import until
 from tests.support.small_disk import mounted
@@ -97,3 +98,21 @@ def test_faults_of_an_agent_and_of_a_job_directory_are_alarms_until_they_end(
         assert "warnings" not in server.call("GET", "/health")
         wait_for_mails(mails, "disk of a1 has room again", "a1 are in order again", "s1 is in force again")
         agent.clean_up()
+
+
+def test_a_dead_member_of_etcd_is_an_alarm_until_it_is_back(
+    make_cluster: Callable[..., Cluster], mails: MailServer, tmp_path: Path
+) -> None:
+    with running_cluster(tmp_path, 3) as members:
+        machines = [f"--backend-machine={member.address}" for member in members]
+        cluster = make_cluster(servers=1, store=None, options=["--backend=etcd", *machines])
+        cluster.servers[0].etcd_port = None
+        server, dead = start(cluster, mails), members[2]
+        dead.kill()
+        wait_for_mails(mails, "A member of the store does not work", f"member at {dead.address} does not work")
+        until(lambda: "calls to the store fail" not in server.problems(), 60, "etcd has a leader")
+        health = server.call("GET", "/health")
+        assert (health["status"], health["alarms"]) == ("healthy", ["store"])
+        assert dead.address in health["warnings"][0]
+        dead.start()
+        wait_for_mails(mails, "All members of the store work again")

@@ -13,7 +13,14 @@ NOW = 1_800_000_000 * 10**9
 
 
 def of_cluster(**changes: Any) -> dict[str, str]:
-    given: dict[str, Any] = {"nodes": [], "drained": (), "offsets": {}, "history_away": 0.0, "pause": None, "now": NOW}
+    given: dict[str, Any] = {
+        "nodes": [],
+        "drained": (),
+        "failing_members": {},
+        "history_away": 0.0,
+        "pause": None,
+        "now": NOW,
+    }
     return {name: fault.text for name, fault in cluster_faults(**{**given, **changes}).items()}
 
 
@@ -31,10 +38,20 @@ def test_a_pause_is_a_fault_once_it_is_long() -> None:
     assert of_cluster(pause=Pause(1, 2)) == {}
 
 
-def test_clocks_and_the_history() -> None:
-    found = of_cluster(offsets={"a1": -3.2, "a2": 1.9}, history_away=1.0)
-    assert set(found) == {"node-clock/a1", "history"}
-    assert "a1 is 3 s behind the leader's" in found["node-clock/a1"]
+def test_the_history_is_away() -> None:
+    assert set(of_cluster(history_away=1.0)) == {"history"}
+
+
+def test_a_dead_server_with_a_seat_in_the_store_is_one_story() -> None:
+    lacks = {"s3": "the store lacks s3: start it"}
+    dead = Member("s3", "", 1, {}, MemberStatus.FAILED)
+    ((name, text),) = of_cluster(nodes=[dead], failing_members=lacks).items()
+    assert name == "node/s3"
+    assert text.endswith(" The store lacks s3: start it.")
+    assert of_cluster(nodes=[dead], failing_members=lacks, drained={"s3"}) == {}
+    ((name, text),) = of_cluster(nodes=[dead.with_status(MemberStatus.ALIVE)], failing_members=lacks).items()
+    assert name == "store"
+    assert text.startswith("A member of the store does not work. The store lacks s3: start it. Jobs run, but ")
 
 
 def test_a_channel_fails_while_its_newest_message_is_tried_again() -> None:

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import pytest
 
 from dkronpy.agent.status import Faults, lack_of_room
-from dkronpy.agent.watchdog.node_faults import KINDS, node_faults
+from dkronpy.agent.watchdog.node_faults import KINDS, node_faults, wrong_clocks
 from dkronpy.notify.faults import _REPAIRED
 
 GB = 1 << 30
@@ -56,6 +56,13 @@ def test_an_alarm_says_what_where_and_the_fix() -> None:
             "a1 has a problem with its certificates. The RPC certificate /a.pem expires on 2027-01-01: renew it."
         ),
     }
+
+
+def test_a_leader_whose_clock_is_off_causes_one_alarm() -> None:
+    ((name, text),) = due(wrong_clocks({"a1": -3.2, "a2": 1.9})).items()
+    assert name == "node-clock/a1"
+    assert text.startswith("The clock of the node a1 is wrong. It is 3 s behind the leader's. ")
+    assert set(due(wrong_clocks(dict.fromkeys(full(100), 5.0)))) == {"node-clock"}
 
 
 def test_every_kind_has_words_for_its_end() -> None:

@@ -34,6 +34,7 @@ class World:
             metrics=cast(Any, metrics),
             nodes=list,
             offsets=dict,
+            failing_members=dict,
             leader=lambda: self.leader,
             leading=lambda: self.leader == "s1",
             faults=lambda: self.faults,
