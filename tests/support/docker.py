@@ -13,7 +13,8 @@ import signal
 import socket
 import tarfile
 from abc import abstractmethod
-from collections.abc import Sequence
+from collections.abc import Generator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode
@@ -113,14 +114,19 @@ class Docker(Engine):
         engine = shlex.join(["dockerd", *options, *places, f"--host={self.url}", f"--pidfile={self.folder / 'pid'}"])
         return f"docker-registry serve {self.folder}/registry.json &\nwhile sleep 0.1; do {engine}; done &"
 
-    def restart(self) -> None:
-        """Kill the engine alone, without its containers, and wait until it is back."""
-        (pid,) = (
-            pid
-            for pid, words in read_all("cmdline")
-            if words[0].endswith(b"/dockerd") and f"--host={self.url}".encode() in words
-        )
-        os.kill(pid, signal.SIGKILL)
+    @contextmanager
+    def silent_registry(self) -> Generator[None]:
+        pid = _process("docker-registry", f"{self.folder}/registry.json")
+        os.kill(pid, signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            os.kill(pid, signal.SIGCONT)
+
+    def restart(self, number: signal.Signals = signal.SIGKILL) -> None:
+        """End the engine alone, without its containers, and wait until it is back."""
+        pid = _process("dockerd", f"--host={self.url}")
+        os.kill(pid, number)
         until(lambda: not os.path.exists(f"/proc/{pid}"), 30, "the engine is gone")
         self.wait_ready()
 
@@ -146,6 +152,13 @@ class _Connection(http.client.HTTPConnection):
     def connect(self) -> None:
         self.sock = socket.socket(socket.AF_UNIX)
         self.sock.connect(self._path)
+
+
+def _process(program: str, argument: str) -> int:
+    (pid,) = (
+        pid for pid, words in read_all("cmdline") if words[0].endswith(program.encode()) and argument.encode() in words
+    )
+    return pid
 
 
 def _image() -> bytes:

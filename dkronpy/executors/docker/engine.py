@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import re
-from collections.abc import Mapping
+import time
+from collections.abc import Generator, Mapping
+from contextlib import contextmanager
 from typing import Any, Final, NamedTuple, Self
 
 import aiohttp
@@ -19,6 +21,8 @@ _NEWEST: Final = (1, 44)
 """The newest version of the API that is used. Engines support several."""
 _CONNECT: Final = 10.0  # seconds
 _RETRY: Final = 1.0  # seconds
+_AWAY: Final = 300
+"""How long, in seconds, an engine may take to restart during a run."""
 
 
 class EngineError(Exception):
@@ -86,11 +90,28 @@ class Engine:
     async def call(self, method: str, path: str, body: object = None, **query: str | int) -> Any:
         """Return the response's JSON, None if it is empty. Raises EngineError."""
         async with await self.open(method, path, body, headers=None, **query) as response:
-            try:
+            with self.reading():
                 data = await response.read()
-            except (aiohttp.ClientError, OSError) as error:
-                raise AwayError(f"the engine at {self._where} broke off: {error or type(error).__name__}") from error
         return msgspec.json.decode(data) if data.strip() else None
+
+    @contextmanager
+    def reading(self) -> Generator[None]:
+        """Raise AwayError if the engine stops in the middle of a response."""
+        try:
+            yield
+        except (aiohttp.ClientError, OSError) as error:
+            raise AwayError(f"the engine at {self._where} broke off its answer") from error
+
+    async def get_when_back(self, path: str) -> Any:
+        """Return the JSON at a path. Waits for an engine that is just restarting. Raises EngineError."""
+        limit = time.monotonic() + _AWAY
+        while True:
+            try:
+                return await self.call("GET", path)
+            except AwayError:
+                if time.monotonic() > limit:
+                    raise
+            await asyncio.sleep(_RETRY)
 
     async def insist(self, method: str, path: str, **query: str | int) -> None:
         """Send a request that changes a container until the engine answers, or until this connection is closed. It may

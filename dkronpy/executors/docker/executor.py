@@ -149,9 +149,6 @@ async def remove(engine: Engine, path: str) -> None:
 
 # ---- Runs a container and follows it to its end.
 
-_AWAY: Final = 300
-"""How long, in seconds, an engine may take to restart while a container runs."""
-_ASK_EVERY: Final = 1.0
 _KILLED: Final = 137
 """The exit code after SIGKILL."""
 
@@ -230,7 +227,7 @@ class Docker(Executor[DockerOptions]):
                 await copy(output, engine, path, framed=not self.options.tty)
             with suppress(AwayError):
                 await engine.call("POST", f"{path}/wait")
-            state = await _state(engine, path)
+            state = (await engine.get_when_back(f"{path}/json"))["State"]
             if not state["Running"]:
                 return state
             print("dkron: the engine was restarted: some output may be missing here")
@@ -252,13 +249,3 @@ class Docker(Executor[DockerOptions]):
 
 async def _attach(engine: Engine, path: str) -> aiohttp.ClientResponse:
     return await engine.open("POST", f"{path}/attach", stream="true", stdout="true", stderr="true")
-
-
-async def _state(engine: Engine, path: str) -> dict[str, Any]:
-    """Return the container's state. Waits for an engine that is just restarting."""
-    for _ in range(_AWAY):
-        try:
-            return (await engine.call("GET", f"{path}/json"))["State"]
-        except AwayError:
-            await asyncio.sleep(_ASK_EVERY)
-    return (await engine.call("GET", f"{path}/json"))["State"]

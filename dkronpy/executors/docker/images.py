@@ -7,6 +7,7 @@ import base64
 import os
 import time
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -23,12 +24,19 @@ from dkronpy.model.units import format_size
 _HUB: Final = "docker.io"
 _HUB_KEY: Final = "https://index.docker.io/v1/"
 """Under this name, logins for Docker Hub are kept."""
+_HUB_ALIASES: Final = ("index.docker.io", "registry-1.docker.io")
 
 
 def registry(image: str) -> str:
     """Return the host of an image's registry."""
     host, slash, _ = image.partition("/")
-    return host if slash and (host == "localhost" or "." in host or ":" in host) else _HUB
+    return _host(host) if slash and (host == "localhost" or "." in host or ":" in host) else _HUB
+
+
+def _host(key: str) -> str:
+    """Return the registry that a login is kept for. Some programs keep it under a URL, such as https://HOST/v1/."""
+    host = key.split("://")[-1].partition("/")[0]
+    return _HUB if host in _HUB_ALIASES else host
 
 
 async def login(image: str, user: str, password: str, environment: Mapping[str, str]) -> str:
@@ -49,10 +57,18 @@ async def _kept(host: str, environment: Mapping[str, str]) -> dict[str, str]:
         return {}
     except (OSError, msgspec.DecodeError) as error:
         raise Failed(f"can't read the logins in {path}: {error}") from error
-    key = _HUB_KEY if host == _HUB else host
-    if helper := (config.get("credHelpers") or {}).get(host) or config.get("credsStore"):
-        return await _from_helper(str(helper), key)
-    entry = (config.get("auths") or {}).get(key) or {}
+    entries: dict[str, Any] = config.get("auths") or {}
+    helpers: dict[str, Any] = config.get("credHelpers") or {}
+    usual = _HUB_KEY if host == _HUB else host
+    keys = [key for key in dict.fromkeys((usual, *helpers, *entries)) if _host(key) == host]
+    helper = next(filter(None, map(helpers.get, keys)), config.get("credsStore"))
+    for key in keys:
+        if login := await _from_helper(str(helper), key) if helper else _from_entry(entries.get(key) or {}):
+            return login
+    return {}
+
+
+def _from_entry(entry: Mapping[str, Any]) -> dict[str, str]:
     if token := entry.get("identitytoken"):
         return {"identitytoken": str(token)}
     user, _, password = base64.b64decode(entry.get("auth") or "").decode().partition(":")
@@ -81,6 +97,8 @@ async def _from_helper(name: str, key: str) -> dict[str, str]:
 
 _REPORT_EVERY: Final = 10.0
 """Seconds between two lines about the progress of a pull."""
+_ATTEMPTS: Final = 3
+"""How often a pull may begin: it may be what makes the engine stop."""
 
 
 async def provide(engine: Engine, options: DockerOptions) -> None:
@@ -93,16 +111,32 @@ async def provide(engine: Engine, options: DockerOptions) -> None:
         raise Failed(f"this node has no image {image}, and pull_policy is never: bring it here, or write missing")
     name = tagged(image)
     auth = await login(name, options.registry_user, options.registry_password, os.environ)
+    try:
+        for _ in range(_ATTEMPTS - 1):
+            with suppress(AwayError):
+                return await _pull(engine, name, auth)
+            print(f"dkron: the engine has stopped while it pulled {name}: waiting for it")
+            await engine.get_when_back("/version")
+        await _pull(engine, name, auth)
+    except AwayError as error:
+        raise Failed(f"can't pull {name}: {error}: see its log, and start it again") from error
+
+
+async def _pull(engine: Engine, image: str, auth: str) -> None:
+    """Raises AwayError, Failed."""
     headers = {"X-Registry-Auth": auth} if auth else {}
     try:
-        async with await engine.open("POST", "/images/create", headers=headers, fromImage=name) as response:
-            problem = await _follow(response.content, name)
+        async with await engine.open("POST", "/images/create", headers=headers, fromImage=image) as response:
+            with engine.reading():
+                problem = await _follow(response.content, image)
     except AwayError:
         raise
     except EngineError as error:
         problem = str(error)
+    if problem.endswith("context canceled"):  # what an engine says that shuts down
+        raise AwayError("the engine has cancelled the pull")
     if problem:
-        raise Failed(f"can't pull {name}: {problem}: {_fix(problem, logged_in=bool(auth))}")
+        raise Failed(f"can't pull {image}: {problem}: {_fix(problem, logged_in=bool(auth))}")
 
 
 def tagged(image: str) -> str:

@@ -19,6 +19,8 @@ from dkronpy.tls.outgoing import default_context
 _SYSTEM: Final = ("/var/run/docker.sock", "/run/podman/podman.sock")
 _OF_USER: Final = ("docker.sock", "podman/podman.sock")
 """The sockets of engines that run without root, below the user's runtime directory."""
+_PORT: Final = 2375
+_TLS_PORT: Final = 2376
 
 
 class Address(NamedTuple):
@@ -31,8 +33,13 @@ class Address(NamedTuple):
 
 def check_host(field: str, host: str) -> None:
     """Raise ValueError that names the field unless `host` is a supported address."""
-    parts = urlsplit(host)
-    if not (parts.path if parts.scheme == "unix" else parts.scheme in ("tcp", "http", "https") and parts.netloc):
+    try:
+        parts = urlsplit(host)
+        remote = parts.scheme in ("tcp", "http", "https") and parts.netloc and parts.port != 0
+        usable = parts.path if parts.scheme == "unix" else remote
+    except ValueError:
+        usable = False
+    if not usable:
         raise ValueError(f"{field}: {host[:80]!r} can't be used: write unix://PATH or tcp://HOST:PORT")
 
 
@@ -56,7 +63,10 @@ def find_address(host: str, environment: Mapping[str, str]) -> Address:
             raise ValueError(f"{field}: {problem}")
         return Address("http://engine", path)
     secure = host.startswith("https:") or (host.startswith("tcp:") and bool(environment.get("DOCKER_TLS_VERIFY")))
-    url = f"http{'s' if secure else ''}://{urlsplit(host).netloc}"
+    parts = urlsplit(host)
+    url = f"http{'s' if secure else ''}://{parts.netloc.removesuffix(':')}"
+    if parts.scheme == "tcp" and parts.port is None:
+        url += f":{_TLS_PORT if secure else _PORT}"
     return Address(url, tls=_tls(environment) if secure else None)
 
 

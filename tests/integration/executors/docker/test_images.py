@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import asyncio
 import base64
 import json
 import os
+import signal
 
 import pytest
 
+from dkronpy.executors.docker.engine import Engine
+from dkronpy.executors.docker.images import login
 from tests.support.docker import IMAGE, REGISTRY, needs_docker
 
 pytestmark = needs_docker
@@ -61,16 +65,64 @@ async def test_a_registry_that_is_down(run):
     assert output.endswith("check that this node reaches the registry")
 
 
-@pytest.mark.parametrize("helper", [False, True])
-async def test_the_login_that_dockers_client_has_kept(run, image, tmp_path, monkeypatch, helper):
-    config = {"auths": {REGISTRY: {"auth": base64.b64encode(b"anna:secret").decode()}}}
-    if helper:
-        config = {"credHelpers": {REGISTRY: "test"}}
+@pytest.fixture
+def keep(tmp_path, monkeypatch):
+    """Keep a login under a key, as `docker login` does in one of its places."""
+
+    def keep(place, key):
+        configs = {
+            "auths": {"auths": {key: {"auth": base64.b64encode(b"anna:secret").decode()}}},
+            "credHelpers": {"credHelpers": {key: "test"}},
+            "credsStore": {"credsStore": "test", "auths": {key: {}}},
+        }
+        (tmp_path / "config.json").write_text(json.dumps(configs[place]))
         program = tmp_path / "docker-credential-test"
         program.write_text(
-            '#!/bin/sh\n[ "$1 $(cat)" = "get 127.0.0.1:5000" ] && echo \'{"Username":"anna","Secret":"secret"}\''
+            f"""#!/bin/sh\n[ "$1 $(cat)" = "get {key}" ] && echo '{{"Username":"anna","Secret":"secret"}}'"""
         )
         program.chmod(0o700)
         monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
-    (tmp_path / "config.json").write_text(json.dumps(config))
+
+    return keep
+
+
+@pytest.mark.parametrize("key", [REGISTRY, f"https://{REGISTRY}/v1/"])
+@pytest.mark.parametrize("place", ["auths", "credHelpers", "credsStore"])
+async def test_the_login_that_dockers_client_has_kept(run, image, keep, place, key):
+    keep(place, key)
     assert await run(image=image, command="echo, hi") == (0, "hi\n")
+
+
+@pytest.mark.parametrize("place", ["auths", "credHelpers", "credsStore"])
+@pytest.mark.parametrize(
+    ("key", "name", "fits"),
+    [
+        ("https://index.docker.io/v1/", "alpine", True),
+        ("https://index.docker.io/v1/", "index.docker.io/library/alpine", True),
+        ("docker.io", "alpine", True),
+        ("http://registry.example.com", "registry.example.com/tool", True),
+        ("https://registry.example.com:5000/v1/", "registry.example.com/tool", False),
+        ("https://registry.example.com/v1/", "alpine", False),
+    ],
+)
+async def test_a_login_only_goes_to_its_registry(keep, tmp_path, place, key, name, fits):
+    keep(place, key)
+    assert bool(await login(name, "", "", {"DOCKER_CONFIG": str(tmp_path)})) == fits
+
+
+@pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM])
+async def test_a_pull_goes_on_after_the_engine_has_restarted(start, image, engine, monkeypatch, number):
+    asked, open_ = asyncio.Event(), Engine.open
+
+    async def noted(self, method, path, *arguments, **options):
+        if path == "/images/create":
+            asyncio.get_running_loop().call_later(0.5, asked.set)
+        return await open_(self, method, path, *arguments, **options)
+
+    monkeypatch.setattr(Engine, "open", noted)
+    with engine.silent_registry():
+        running = start(image=image, command="echo, hi", **LOGIN)
+        await asked.wait()
+        await asyncio.to_thread(engine.restart, number)
+    assert await running.task == 0
+    assert running.output.endswith(b"hi\n")

@@ -33,6 +33,28 @@ def test_the_jobs_option_comes_before_the_environment():
     assert find_address("", env).url == "http://a:1"
 
 
+@pytest.mark.parametrize(
+    ("host", "secure", "url"),
+    [
+        ("tcp://a", "", "http://a:2375"),
+        ("tcp://a:", "", "http://a:2375"),
+        ("tcp://a", "1", "https://a:2376"),
+        ("tcp://[fd00::1]", "", "http://[fd00::1]:2375"),
+        ("tcp://a:80", "1", "https://a:80"),
+        ("https://a", "", "https://a"),
+    ],
+)
+def test_tcp_has_dockers_ports(monkeypatch, host, secure, url):
+    monkeypatch.setattr(options, "_tls", lambda _environment: None)
+    assert find_address(host, {"DOCKER_TLS_VERIFY": secure}).url == url
+
+
+@pytest.mark.parametrize("host", ["tcp://a:port", "tcp://a:70000", "tcp://[fd00::1", "ssh://a"])
+def test_an_address_that_cannot_be_used(host):
+    with pytest.raises(ValueError, match=r"DOCKER_HOST: .* can't be used: write unix://PATH or tcp://HOST:PORT"):
+        find_address("", {"DOCKER_HOST": host})
+
+
 def test_the_usual_sockets(tmp_path):
     env = {"XDG_RUNTIME_DIR": str(tmp_path / "user")}
     for name in ("user/podman/podman.sock", "podman.sock", "docker.sock"):

@@ -1,0 +1,67 @@
+"""An engine that stops in the middle of a pull. It only pretends to pull."""
+
+from __future__ import annotations
+
+import pytest
+from aiohttp import web
+
+from dkronpy.executors import Failed
+from dkronpy.executors.docker import engine as engines
+from dkronpy.executors.docker.engine import Engine
+from dkronpy.executors.docker.images import provide
+from dkronpy.executors.docker.options import DockerOptions, find_address
+
+
+@pytest.fixture
+async def pull(tmp_path, monkeypatch):
+    """Pull from an engine that does one of `ways` for each attempt."""
+    monkeypatch.setenv("DOCKER_CONFIG", str(tmp_path))
+    monkeypatch.setattr(engines, "_RETRY", 0.01)
+    monkeypatch.setattr(engines, "_AWAY", 0.5)
+    ways = []
+
+    async def ping(_request):
+        return web.Response()
+
+    async def create(request):
+        response = web.StreamResponse()
+        await response.prepare(request)
+        await response.write(b'{"status": "Pulling from big"}\r\n')
+        way = ways.pop(0)
+        if way == "cancels":
+            await response.write(b'{"error": "context canceled"}\r\n')
+        elif way != "works":
+            await response.write(b'{"status": "Down')
+            if way == "stays away":
+                await site.stop()
+            request.transport.close()
+        return response
+
+    application = web.Application()
+    application.add_routes([web.get("/_ping", ping), web.get("/v1.41/version", ping)])
+    application.add_routes([web.post("/v1.41/images/create", create)])
+    runner = web.AppRunner(application)
+    await runner.setup()
+    site = web.UnixSite(runner, tmp_path / "s")
+    await site.start()
+
+    async def pull(*given):
+        ways.extend(given)
+        async with Engine(find_address(f"unix://{tmp_path}/s", {})) as engine:
+            await provide(engine, DockerOptions(image="big", pull_policy="always"))
+        assert not ways
+
+    yield pull
+    await runner.cleanup()
+
+
+@pytest.mark.parametrize("way", ["dies", "cancels"])
+async def test_the_pull_begins_again(pull, capsys, way):
+    await pull(way, "works")
+    assert capsys.readouterr().out == "dkron: the engine has stopped while it pulled big:latest: waiting for it\n"
+
+
+@pytest.mark.parametrize("ways", [["stays away"], ["dies"] * 3])
+async def test_the_run_says_that_the_engine_has_stopped(pull, ways):
+    with pytest.raises(Failed, match=r"can't pull big:latest: the engine at .*: see its log, and start it again"):
+        await pull(*ways)
