@@ -8,9 +8,9 @@ import time
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 from typing import Any
-from urllib.parse import urlencode
+from urllib.parse import unquote_plus, urlencode
 
-from aiohttp import encode_basic_auth, web
+from aiohttp import web
 from aiohttp.test_utils import TestServer
 from joserfc import jwt
 from joserfc.jwk import RSAKey
@@ -33,6 +33,9 @@ class IdentityProvider:
         """The key that it publishes, and the one with which it signs."""
         self.broken = False
         """Whether it answers nothing but errors."""
+        self.secret = SECRET
+        self.decodes = True
+        """Whether it decodes the client's id and secret, as RFC 6749 says."""
         self.asked: list[str] = []
         """The paths of all requests."""
         self._codes: dict[str, dict[str, str]] = {}
@@ -84,13 +87,14 @@ class IdentityProvider:
 
     async def _token(self, request: web.Request) -> web.Response:
         form = await request.post()
+        login = base64.b64decode(request.headers["Authorization"].removeprefix("Basic ")).decode().split(":", 1)
+        if [unquote_plus(part) if self.decodes else part for part in login] != [CLIENT, self.secret]:
+            return web.json_response({"error": "invalid_client"}, status=401)
         begun = self._codes.pop(str(form["code"]), None)
         digest = hashlib.sha256(str(form["code_verifier"]).encode()).digest()
         proven = begun and base64.urlsafe_b64encode(digest).rstrip(b"=").decode() == begun["code_challenge"]
         if not proven or form["redirect_uri"] != begun["redirect_uri"]:
             return web.json_response({"error": "invalid_grant"}, status=400)
-        if request.headers["Authorization"] != encode_basic_auth(CLIENT, SECRET):
-            return web.json_response({"error": "invalid_client"}, status=401)
         claims = {"sub": "1", "sid": "session1", "nonce": begun["nonce"], **self.claims}
         return web.json_response({"access_token": "access", "token_type": "Bearer", "id_token": self.signed(**claims)})
 

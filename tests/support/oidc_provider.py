@@ -10,7 +10,7 @@ from typing import ClassVar, Final
 from tests.support.servers import Server
 
 CLIENT: Final = "dkron"
-SECRET: Final = "a-secret-of-the-test"
+SECRET: Final = "a+secret%of/the:test"
 
 
 class OidcProvider(Server):

@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, Final, TypeVar
-from urllib.parse import urlencode, urlsplit
+from urllib.parse import quote, urlencode, urlsplit
 
 import aiohttp
 import msgspec
@@ -179,7 +179,15 @@ class Provider:
     async def sign_in_url(self, attempt: Attempt, back: str) -> str:
         """Return where the person signs in, who then comes `back`. Raises ProviderError."""
         provider = await self._describe()
-        url, _ = self._client(provider, back).create_authorization_url(
+        client = OAuth2Client(
+            None,
+            self.settings.oidc_client_id,
+            scope=" ".join(self.settings.oidc_scopes),
+            redirect_uri=back,
+            code_challenge_method="S256",
+        )
+        self._secret()  # if it can't be read, say so before the person signs in
+        url, _ = client.create_authorization_url(
             provider.authorization_endpoint, attempt.state, attempt.verifier, nonce=attempt.nonce
         )
         return url
@@ -188,12 +196,8 @@ class Provider:
         """Exchange the code, with which the person came back, for what the provider says about them. Raises
         ProviderError."""
         provider = await self._describe()
-        client = self._client(provider, back)
         form = prepare_token_request("authorization_code", "", back, code=code, code_verifier=attempt.verifier)
-        url, headers, form = client.client_auth(client.token_endpoint_auth_method).prepare(
-            "POST", provider.token_endpoint, {"Content-Type": "application/x-www-form-urlencoded"}, form
-        )
-        tokens = await call(url, _Tokens, self._ca_file, headers=headers, form=form)
+        tokens = await self._tokens(provider, form)
         token = await self._decoded(tokens.id_token)
         expected = {
             "nonce": attempt.nonce,
@@ -256,19 +260,26 @@ class Provider:
     def _ca_file(self) -> Path | None:
         return self.settings.oidc_ca_file
 
-    def _client(self, found: Description, back: str) -> OAuth2Client:
-        secret = self._secret()
-        offered = found.token_endpoint_auth_methods_supported or ("client_secret_basic",)
-        method = "client_secret_basic" if "client_secret_basic" in offered else "client_secret_post"
-        return OAuth2Client(
-            None,
-            self.settings.oidc_client_id,
-            secret,
-            method if secret else "none",
-            scope=" ".join(self.settings.oidc_scopes),
-            redirect_uri=back,
-            code_challenge_method="S256",
-        )
+    async def _tokens(self, provider: Description, form: str) -> _Tokens:
+        """Ask for tokens as this cluster. RFC 6749 (2.3.1) percent-encodes the client's id and secret in the header.
+        Some providers don't decode them, so after a refusal they are sent as they are."""
+
+        async def ask(form: str, **headers: str) -> _Tokens:
+            headers["Content-Type"] = "application/x-www-form-urlencoded"
+            return await call(provider.token_endpoint, _Tokens, self._ca_file, headers=headers, form=form)
+
+        client, secret = self.settings.oidc_client_id, self._secret()
+        offered = provider.token_endpoint_auth_methods_supported or ("client_secret_basic",)
+        if not secret or "client_secret_basic" not in offered:
+            login = {"client_id": client} | ({"client_secret": secret} if secret else {})
+            return await ask(f"{form}&{urlencode(login)}")
+        encoded = quote(client, safe=""), quote(secret, safe="")
+        try:
+            return await ask(form, Authorization=aiohttp.encode_basic_auth(*encoded))
+        except ProviderError as error:
+            if isinstance(error, ProviderDown) or encoded == (client, secret) or ":" in client:
+                raise
+        return await ask(form, Authorization=aiohttp.encode_basic_auth(client, secret))
 
     def _secret(self) -> str:
         path = self.settings.oidc_client_secret_file

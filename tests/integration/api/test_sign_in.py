@@ -60,6 +60,16 @@ async def sign_in(api: TestClient, page: str = "") -> ClientResponse:
     )
 
 
+@pytest.mark.parametrize("decodes", [True, False])
+async def test_a_client_secret_with_any_characters(
+    node: ApiNode, api: TestClient, provider: IdentityProvider, decodes: bool
+) -> None:
+    provider.secret, provider.decodes = "a+b%41 c:d/=", decodes
+    change(node, oidc_client_secret=provider.secret)
+    assert (await sign_in(api)).status == 302
+    assert (await api.get("/v1/jobs")).status == 200
+
+
 async def test_somebody_signs_in_acts_and_signs_out(node: ApiNode, api: TestClient, provider: IdentityProvider) -> None:
     assert "sign in" in await problem(await api.get("/v1/jobs"), 401)
     offer = await (await api.get("/v1/sign-in")).json()
