@@ -85,7 +85,9 @@ class Office(Watched):
             self._nodes_work()
             self._lose_executions()
             faults = cluster_faults(self.board.members, (), {}, 0.0, None, self.now)
-            await keeper.check(faults | failing_channels(self.store.notifications.values()), self.now / SECOND)
+            await keeper.check(
+                faults | failing_channels(self.store.notifications.values(), {}, self.now), self.now / SECOND
+            )
             self.settle()
             self.deliver()
             self.inbox += [(self.now, notification) for _, notification in self.received[len(self.inbox) :]]

@@ -84,6 +84,13 @@ class NotificationSettings(BaseModel):
         ),
     ] = Field(default="", repr=False)
     mail_from: Annotated[str, _about_notifications("ADDRESS", "the sender of this server's mail", "dkron@HOST")] = ""
+    mail_helo: Annotated[
+        str,
+        values.helo,
+        _about_notifications(
+            "NAME", "the name with which this server greets mail servers", "its full name, or else its address"
+        ),
+    ] = ""
     mail_subject_prefix: Annotated[
         str, _about_notifications("TEXT", "how the subject of a report by mail begins", kind=ValueKind.EXACT)
     ] = "[Dkron]"

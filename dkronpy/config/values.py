@@ -339,6 +339,15 @@ def _header_name(value: Any) -> Any:
 header_name = BeforeValidator(_header_name)
 
 
+def _helo(value: Any) -> Any:
+    if value and isinstance(value, str) and not re.fullmatch(r"[A-Za-z0-9.-]+|\[[A-Za-z0-9.:]+\]", value):
+        raise ValueError(f'"{value}" must be the name of a host, such as cron1.example.com')
+    return value
+
+
+helo = BeforeValidator(_helo)
+
+
 def _network(text: str) -> IPv4Network | IPv6Network:
     try:
         return ip_network(text, strict=False)

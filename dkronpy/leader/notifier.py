@@ -8,6 +8,8 @@ from collections import Counter
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from typing import Any, Final, TypeAlias
 
+from msgspec.structs import replace
+
 from dkronpy.model.execution import Execution, Reason, State
 from dkronpy.model.explanation import VERBS
 from dkronpy.model.notification import Notification
@@ -25,11 +27,11 @@ log = logging.getLogger(__name__)
 INTERVAL: Final = 1.0
 """Seconds between two looks at the clock."""
 
-Send: TypeAlias = Callable[[str, Notification], Coroutine[Any, Any, str]]
+Send: TypeAlias = Callable[[str, Notification], Coroutine[Any, Any, Delivery]]
 
 
 class Notifier:
-    """`send` delivers a notification, or returns why it can't. `report` gets the result of each attempt, and `may_send`
+    """`send` delivers a notification. `report` gets the result of each attempt, and `may_send`
     says whether a notification may be sent now."""
 
     def __init__(
@@ -78,12 +80,12 @@ class Notifier:
                     pass
 
     async def _deliver(self, id: str, notification: Notification) -> None:
-        error = await self._send(id, notification)
-        if error:
-            log.warning("can't notify %s: %s", notification.channel, error, extra={"notification": id})
+        delivery = await self._send(id, notification)
+        if delivery.error:
+            log.warning("can't notify %s: %s", notification.channel, delivery.error, extra={"notification": id})
         self._busy.discard((notification.channel, notification.address))
         self._wake.set()
-        self._report(Delivery(id, self._now(), error))
+        self._report(replace(delivery, at=self._now()))
 
 
 # ---- Logs each execution that failed, was lost or was missed. When there are many, it logs some and then the number of

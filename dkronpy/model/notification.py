@@ -285,6 +285,8 @@ class Notification(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Why the last attempt failed."""
     digest: bool = False
     """Whether it collects what happens while its channel is quiet."""
+    rejected: bool = False
+    """Whether it was given up at once, because the receiver rejects it for good."""
 
     @property
     def sent(self) -> bool:

@@ -26,6 +26,10 @@ class NotSent(Exception):
     """Why a message could not be sent, and what to do about it. Never contains a secret."""
 
 
+class Undeliverable(NotSent):
+    """The receiver rejects the message for good, so it must not be sent again."""
+
+
 def quoted(answer: str, secrets: Iterable[str], limit: int = 200) -> str:
     """Return `: ANSWER` to add what a service answered to an error, or an empty text if the answer may repeat a part of
     a secret."""

@@ -24,7 +24,7 @@ from dkronpy.model.channel import MAIL_ADDRESS, Encryption, Mail
 from dkronpy.model.notification import Notification
 from dkronpy.model.units import SECOND
 from dkronpy.notify.facts import topic
-from dkronpy.notify.http import NotSent, quoted
+from dkronpy.notify.http import NotSent, Undeliverable, quoted
 from dkronpy.notify.message import Message, as_html, as_text, one_line
 from dkronpy.tls.outgoing import default_context
 
@@ -33,11 +33,16 @@ if TYPE_CHECKING:
 
 # ---- Delivers mail by SMTP.
 
-TIMEOUT: Final = 20.0
-"""Seconds until a mail server must have accepted a mail."""
+GREETING, CONFIRMATION = 300.0, 600.0
+"""Seconds to wait for each answer before the mail, and from then on (RFC 5321, 4.5.3.2). A server may have delivered a
+mail that it has not confirmed yet, so giving up earlier sends it twice."""
 TLS_PORT: Final = 465
-_START_TLS: Final = {Encryption.STARTTLS: True, Encryption.NONE: False}
-"""Without a value, it is used if the server offers it."""
+_LOOK_UP: Final = 5.0
+"""Seconds to wait for this machine's full name."""
+_FULL_NAME: Final = re.compile(r"[A-Za-z0-9-]+(\.[A-Za-z0-9-]+)+")
+_NAMELESS: Final = "-"
+"""Keeps the client from looking up a name itself."""
+_NEEDS_LOGIN: Final = 530
 
 
 class MailServer(msgspec.Struct, frozen=True):
@@ -63,38 +68,71 @@ class MailServer(msgspec.Struct, frozen=True):
             return False
 
 
-async def deliver(server: MailServer, mail: EmailMessage, sender: str, receivers: Sequence[str]) -> Mapping[str, str]:
-    """Send a mail to these addresses. Return those that the server rejects, each with its answer. Raises NotSent if it
-    accepts the mail for none of them."""
+async def deliver(
+    server: MailServer, mail: EmailMessage, receivers: Sequence[str], helo: str = ""
+) -> Mapping[str, NotSent]:
+    """Send a mail to these addresses, after a greeting with `helo` or this machine's name. Return why the server rejects
+    some of them. Raises NotSent if it does not get that far, or does not accept the mail."""
     import aiosmtplib
 
     tls = server.encryption is Encryption.TLS or (server.encryption is Encryption.AUTO and server.port == TLS_PORT)
     # Mail servers make their own certificates when they are installed.
     checked = not (server.local and server.encryption is Encryption.AUTO)
+    sender = parseaddr(str(mail["From"]))[1]
     client = aiosmtplib.SMTP(
         hostname=server.host,
         port=server.port,
+        local_hostname=helo or await _full_name() or _NAMELESS,
         use_tls=tls,
-        start_tls=False if tls else _START_TLS.get(server.encryption),
+        start_tls=False,
         validate_certs=checked,
         tls_context=await asyncio.to_thread(default_context) if checked else None,
-        timeout=None,
+        timeout=GREETING,
     )
     try:
-        async with asyncio.timeout(TIMEOUT):
-            await client.connect()
-            if server.username:
-                await _log_in(client, server)
-            rejected, _ = await client.send_message(mail, sender=sender, recipients=list(receivers))
+        await client.connect()
+        await _greet(client, Encryption.TLS if tls else server.encryption)
+        if server.username:
+            await _log_in(client, server)
+        answers, _ = await client.send_message(mail, sender=sender, recipients=list(receivers), timeout=CONFIRMATION)
+        refusals = [aiosmtplib.SMTPRecipientRefused(one.code, one.message, to) for to, one in answers.items()]
+    except aiosmtplib.SMTPRecipientsRefused as error:
+        refusals = error.recipients
     except (aiosmtplib.SMTPException, OSError, ValueError) as error:
-        raise NotSent(_why(server, error, sender)) from None
+        raise _failure(server, error, sender) from None
     else:
         with suppress(aiosmtplib.SMTPException, OSError):  # the server has accepted the mail already
-            async with asyncio.timeout(1):
-                await client.quit()
+            await client.quit(timeout=1)
     finally:
         client.close()
-    return {receiver: f"{answer.code} {answer.message}" for receiver, answer in rejected.items()}
+    return {refusal.recipient: _failure(server, refusal, sender) for refusal in refusals}
+
+
+async def _full_name() -> str:
+    """Return this machine's name with its domain; "" if it has none. Many mail servers reject other names."""
+    name = socket.gethostname()
+    if "." not in name:
+        with suppress(OSError, UnicodeError):  # TimeoutError, too
+            async with asyncio.timeout(_LOOK_UP):
+                name = (await asyncio.get_running_loop().getaddrinfo(name, None, flags=socket.AI_CANONNAME))[0][3]
+    return name if _FULL_NAME.fullmatch(name) and not name.startswith("localhost.") else ""
+
+
+async def _greet(client: aiosmtplib.SMTP, encryption: Encryption) -> None:
+    """Greet the server, and start to encrypt. A machine without a full name gives its address, as RFC 5321 says."""
+    import aiosmtplib
+
+    if client.local_hostname == _NAMELESS:
+        address = client.get_transport_info("sockname")[0].partition("%")[0]
+        client.local_hostname = f"[IPv6:{address}]" if ":" in address else f"[{address}]"
+    try:
+        await client.ehlo()
+    except aiosmtplib.SMTPHeloError:
+        if not client.is_connected:
+            raise
+        await client.helo()
+    if encryption is Encryption.STARTTLS or (encryption is Encryption.AUTO and client.supports_extension("starttls")):
+        await client.starttls()
 
 
 async def _log_in(client: aiosmtplib.SMTP, server: MailServer) -> None:
@@ -107,6 +145,16 @@ async def _log_in(client: aiosmtplib.SMTP, server: MailServer) -> None:
     await client.login(server.username, server.password)
 
 
+def _failure(server: MailServer, error: Exception, sender: str) -> NotSent:
+    """An answer of 5xx to the sender, a receiver or the mail is final. One about the login is not: it is not about the
+    mail."""
+    from aiosmtplib import SMTPDataError, SMTPRecipientRefused, SMTPSenderRefused
+
+    of_mail = isinstance(error, SMTPSenderRefused | SMTPRecipientRefused | SMTPDataError)
+    final = of_mail and error.code >= 500 and error.code != _NEEDS_LOGIN
+    return (Undeliverable if final else NotSent)(_why(server, error, sender))
+
+
 def _why(server: MailServer, error: Exception, sender: str) -> str:
     """Return what failed, and what to do about it."""
     import aiosmtplib
@@ -115,14 +163,17 @@ def _why(server: MailServer, error: Exception, sender: str) -> str:
     match error:
         case aiosmtplib.SMTPAuthenticationError():
             return f"{server} rejects the login of {one_line(server.username, 100)}: check {server.login_settings}"
-        case aiosmtplib.SMTPResponseException(code=530):
+        case aiosmtplib.SMTPResponseException() if error.code == _NEEDS_LOGIN:
             return f"{server} needs a login or encryption: check {server.login_settings}"
         case aiosmtplib.SMTPSenderRefused():
             answer = quoted(f"{error.code} {error.message}", secrets)
             return f"{server} rejects the sender {one_line(sender, 100)}, which mail-from can change{answer}"
-        case aiosmtplib.SMTPRecipientsRefused(recipients=[first, *_]):
-            answer = quoted(f"{first.code} {first.message}", secrets)
-            return f"{server} rejects the receiver {one_line(first.recipient, 100)}{answer}"
+        case aiosmtplib.SMTPRecipientRefused():
+            answer = quoted(f"{error.code} {error.message}", secrets)
+            return f"{server} rejects the receiver {one_line(error.recipient, 100)}{answer}"
+        case aiosmtplib.SMTPHeloError():
+            answer = quoted(f"{error.code} {error.message}", secrets)
+            return f"{server} rejects the greeting, whose name mail-helo can change{answer}"
         case aiosmtplib.SMTPResponseException():
             return f"{server} does not accept the mail{quoted(f'{error.code} {error.message}', secrets)}"
         case ssl.SSLCertVerificationError():
@@ -155,23 +206,26 @@ class Mailer:
     """Sends mails. One object should send all attempts of a mail: it remembers who has received it."""
 
     def __init__(self) -> None:
-        self._reached: dict[str, frozenset[str]] = {}
-        """By id: who has received a mail that other receivers have not."""
+        self._settled: dict[str, dict[str, NotSent | None]] = {}
+        """By id, of a mail that has not reached everybody: who has it (None), and who was rejected for good."""
 
-    async def send(self, id: str, mail: EmailMessage, server: MailServer, receivers: Sequence[str]) -> None:
-        """Send a mail to those who have not received it yet. Raises NotSent if one of them can't be reached."""
-        before = self._reached.get(id, frozenset[str]())
-        left = [receiver for receiver in receivers if receiver not in before]
-        rejected = await deliver(server, mail, parseaddr(str(mail["From"]))[1], left) if left else {}
-        self._reached.pop(id, None)
-        if not rejected:
+    async def send(
+        self, id: str, mail: EmailMessage, server: MailServer, receivers: Sequence[str], settings: Settings
+    ) -> None:
+        """Send a mail to those who have neither received it nor rejected it for good. Raises NotSent if one of them does
+        not have it, and Undeliverable if no further attempt can change that."""
+        results = self._settled.get(id, {})
+        if left := [receiver for receiver in receivers if receiver not in results]:
+            results = results | dict.fromkeys(left) | dict(await deliver(server, mail, left, settings.mail_helo))
+        self._settled.pop(id, None)
+        errors = [error for receiver in receivers if (error := results[receiver]) is not None]
+        if not errors:
             return
-        while len(self._reached) >= _REMEMBERED:
-            del self._reached[next(iter(self._reached))]
-        self._reached[id] = before | (frozenset(left) - rejected.keys())
-        first, answer = next(iter(rejected.items()))
-        others = f" and {len(rejected) - 1} more" if len(rejected) > 1 else ""
-        raise NotSent(f"{server} rejects the receiver {one_line(first)}{others}{quoted(answer, [server.password])}")
+        while len(self._settled) >= _REMEMBERED:
+            del self._settled[next(iter(self._settled))]
+        self._settled[id] = {to: one for to, one in results.items() if one is None or isinstance(one, Undeliverable)}
+        first = min(errors, key=lambda error: isinstance(error, Undeliverable))
+        raise type(first)(f"{first} (and {len(errors) - 1} more)" if len(errors) > 1 else str(first))
 
 
 def server_of(mail: Mail | None, settings: Settings) -> MailServer:

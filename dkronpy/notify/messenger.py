@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Mapping
-from typing import Final
 
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.catalog.secrets import Unusable
@@ -14,15 +13,13 @@ from dkronpy.model.channel import Channel, ChannelRecord
 from dkronpy.model.channel_kinds import KINDS
 from dkronpy.model.notification import OWNER, Notification
 from dkronpy.notify.gathering import Gatherer
-from dkronpy.notify.http import NotSent
+from dkronpy.notify.http import NotSent, Undeliverable
 from dkronpy.notify.kinds import Letter, courier_of
 from dkronpy.notify.owners import owner_channel
 from dkronpy.notify.writing import write
+from dkronpy.planning.oncall.outbox import Delivery
 
 log = logging.getLogger(__name__)
-
-LONGEST: Final = 60.0
-"""Seconds that an attempt may take."""
 
 
 class Messenger:
@@ -44,19 +41,16 @@ class Messenger:
         self._now = now
         self._couriers = {kind: courier_of(kind)() for kind in KINDS}
 
-    async def attempt(self, id: str, notification: Notification) -> str:
-        """Send a message, and return why it could not be sent; an empty text if it was."""
+    async def attempt(self, id: str, notification: Notification) -> Delivery:
+        """Send a message, and return the result."""
         try:
-            async with asyncio.timeout(LONGEST):
-                await self.send(id, notification)
+            await self.send(id, notification)
         except NotSent as error:
-            return str(error)
-        except TimeoutError:
-            return f"the receiver took longer than {LONGEST:.0f} s"
+            return Delivery(id, self._now(), str(error), rejected=isinstance(error, Undeliverable))
         except Exception as error:  # neither the leader nor the watchdog may stop because of a message
             log.exception("a message could not be sent", extra={"channel": notification.channel, "notification": id})
-            return f"the server failed to send it: {type(error).__name__}; see its log"
-        return ""
+            return Delivery(id, self._now(), f"the server failed to send it: {type(error).__name__}; see its log")
+        return Delivery(id, self._now())
 
     async def send(self, id: str, notification: Notification) -> None:
         """Write the message and deliver it to the notification's channel. The id is the same in each attempt, so that
@@ -70,4 +64,9 @@ class Messenger:
         except Unusable as error:
             raise NotSent(str(error)) from None
         facts = await self._gatherer.gather(notification, now, settings.public_url, separate=channel.keeps_incidents)
-        await self._couriers[channel.kind].deliver(channel, Letter(id, facts, write(facts)), settings)
+        courier = self._couriers[channel.kind]
+        try:
+            async with asyncio.timeout(courier.longest):
+                await courier.deliver(channel, Letter(id, facts, write(facts)), settings)
+        except TimeoutError:
+            raise NotSent(f"the receiver took longer than {courier.longest:.0f} s") from None

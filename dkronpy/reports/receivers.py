@@ -15,7 +15,7 @@ from dkronpy.config import Settings
 from dkronpy.model.drill import PROBE
 from dkronpy.model.execution import Execution
 from dkronpy.model.job import Job
-from dkronpy.notify.http import NotSent
+from dkronpy.notify.http import NotSent, Undeliverable
 from dkronpy.notify.http import send as request
 from dkronpy.notify.mail import Mailer, addresses, envelope, sender_of, server_of
 from dkronpy.notify.markup import for_slack, without_mentions
@@ -32,7 +32,7 @@ PLACES: Final = 10
 MAX_WAITING: Final = 10_000
 """Reports that may wait for one receiver, at 5 kB each. Further ones are given up at once."""
 TIMEOUT: Final = 30.0
-"""Seconds for one attempt."""
+"""Seconds for one attempt, except by mail, which limits each of its steps."""
 WAITS: Final = (1.0, 5.0, 30.0)
 """Seconds between attempts."""
 LOG_EVERY: Final = 60.0
@@ -75,6 +75,9 @@ class ReportSender:
                         content = await load()
                         async with asyncio.timeout(timeout):
                             answer = await send(content)
+                    except Undeliverable as error:
+                        reason = str(error)
+                        break
                     except NotSent as error:
                         reason = str(error)
                     except TimeoutError:
@@ -208,7 +211,7 @@ class Receivers:
         if receiver == MAIL:
             receivers = addresses(job.owner_email)
             mail = compose(report, settings, sender_of(None, settings), receivers)
-            await self._mailer.send(mail_id(report), mail, server_of(None, settings), receivers)
+            await self._mailer.send(mail_id(report), mail, server_of(None, settings), receivers, settings)
         elif receiver == CRONITOR:
             url = _cronitor_url(settings.cronitor_endpoint, report)
             await request("GET", url, b"", "cronitor-endpoint", secrets=[settings.cronitor_endpoint])

@@ -24,7 +24,7 @@ from dkronpy.model.order import Key, Started
 from dkronpy.planning.board import Board
 from dkronpy.planning.run import Run
 from dkronpy.reports.processors.running import Processors
-from dkronpy.reports.receivers import Receivers, ReportSender, told_at_end, told_at_start
+from dkronpy.reports.receivers import MAIL, TIMEOUT, Receivers, ReportSender, told_at_end, told_at_start
 from dkronpy.reports.report import Report
 
 log = logging.getLogger(__name__)
@@ -171,9 +171,11 @@ class Reporter:
         async def send(receiver: str, report: Report) -> None:
             await self._receivers.send(receiver, report, job, self._settings())
 
-        await asyncio.gather(
-            *(self._sender(receiver).deliver(execution, load, partial(send, receiver)) for receiver in told)
-        )
+        async def deliver(receiver: str) -> None:
+            timeout = None if receiver == MAIL else TIMEOUT
+            await self._sender(receiver).deliver(execution, load, partial(send, receiver), timeout)
+
+        await asyncio.gather(*map(deliver, told))
 
     def _sender(self, receiver: str) -> ReportSender:
         if receiver not in self._senders:

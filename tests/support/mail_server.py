@@ -30,6 +30,7 @@ class Mail:
     raw: bytes
     encrypted: bool
     username: str
+    helo: str
 
     def part(self, kind: str = "plain") -> str:
         """Return the text of the part `text/KIND`."""
@@ -49,6 +50,10 @@ class MailServer:
     reject_receiver: dict[str, str] = field(default_factory=dict)
     """The answer to a receiver's address."""
     hanging: bool = False
+    unconfirmed: bool = False
+    """Whether it keeps mails, but does not say so yet."""
+    asked: list[str] = field(default_factory=list)
+    """The receivers of all attempts."""
     encrypted: bool = False
     """Whether connections are encrypted from the start."""
 
@@ -59,6 +64,7 @@ class MailServer:
         return "250 OK"
 
     async def handle_RCPT(self, server: SMTP, session: Any, envelope: Envelope, address: str, options: Any) -> str:
+        self.asked.append(address)
         if address in self.reject_receiver:
             return self.reject_receiver[address]
         envelope.rcpt_tos.append(address)
@@ -71,11 +77,12 @@ class MailServer:
         assert isinstance(raw, bytes)
         message = message_from_bytes(raw, policy=policy.default)
         username = session.auth_data or ""
+        encrypted = self.encrypted or session.ssl is not None
         self.mails.append(
-            Mail(
-                envelope.mail_from, envelope.rcpt_tos, message, raw, self.encrypted or session.ssl is not None, username
-            )
+            Mail(envelope.mail_from, envelope.rcpt_tos, message, raw, encrypted, username, session.host_name)
         )
+        while self.unconfirmed:  # noqa: ASYNC110 - a test ends it from another thread
+            await asyncio.sleep(0.01)
         return "250 OK"
 
 

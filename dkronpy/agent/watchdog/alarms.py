@@ -18,7 +18,7 @@ from dkronpy.model.notification import OWNER, Alarm, Notification
 from dkronpy.model.records import Pause
 from dkronpy.model.standby import Pairing
 from dkronpy.model.times import rfc3339
-from dkronpy.model.units import SECOND
+from dkronpy.model.units import DAY, SECOND
 from dkronpy.model.untagged import ALARM as UNTAGGED
 from dkronpy.notify.faults import Unrepaired
 from dkronpy.notify.message import one_line, sentence
@@ -273,9 +273,10 @@ def switch_faults(moves: Iterable[tuple[Job, Move]]) -> dict[str, Fault]:
     return {"switch": Fault("Jobs are stuck between two schedulers.", details, STUCK, live=True)}
 
 
-def failing_channels(notifications: Iterable[Notification]) -> dict[str, Fault]:
-    """Return a fault for each channel with a message that is tried again, unless a newer one has arrived. What was
-    given up doesn't count: it would keep the alarm for weeks."""
+def failing_channels(notifications: Iterable[Notification], changed: Mapping[str, int], now: int) -> dict[str, Fault]:
+    """Return a fault for each channel with a message that is tried again, unless a newer one has arrived. One that was
+    rejected counts for a day, or until its channel is `changed` (ns) or deleted. What was given up otherwise doesn't
+    count: it would keep the alarm for weeks."""
     failing: dict[str, dict[str, str]] = {}  # the newest error by channel and address
     for notification in sorted(notifications, key=lambda one: one.made):
         errors = failing.setdefault(notification.channel, {})
@@ -283,6 +284,10 @@ def failing_channels(notifications: Iterable[Notification]) -> dict[str, Fault]:
             errors.pop(notification.address, None)
         elif notification.error and not notification.ended:
             errors[notification.address] = notification.error
+        elif notification.rejected:
+            since = 0 if notification.channel == OWNER else changed.get(notification.channel, now)
+            if notification.ended > max(since, now - DAY):
+                errors[notification.address] = f"{notification.error}; that message is not sent again"
     return {
         f"channel/{channel}": _owners_fail(errors) if channel == OWNER else _channel_fails(channel, errors)
         for channel, errors in failing.items()

@@ -20,6 +20,7 @@ from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.model.notification import Alarm, Notification, Outage, Problem, Subject
 from dkronpy.model.units import SECOND
+from dkronpy.planning.oncall.outbox import Delivery
 from dkronpy.store.contract import StoreError
 
 log = logging.getLogger(__name__)
@@ -75,8 +76,8 @@ class Standstill(msgspec.Struct, frozen=True):
 class StandstillReporter:
     """Reports standstills for the server `name`. `path` is a file that remembers a sent message across restarts.
 
-    `servers` returns the living servers, and `leading` says whether this one leads. `send` delivers a notification, or
-    returns why it can't. `broadcast` sends a gossip event, and `now` returns ns since the epoch."""
+    `servers` returns the living servers, and `leading` says whether this one leads. `send` delivers a notification.
+    `broadcast` sends a gossip event, and `now` returns ns since the epoch."""
 
     def __init__(
         self,
@@ -87,7 +88,7 @@ class StandstillReporter:
         *,
         servers: Callable[[], Collection[str]],
         leading: Callable[[], bool],
-        send: Callable[[str, Notification], Awaitable[str]],
+        send: Callable[[str, Notification], Awaitable[Delivery]],
         broadcast: Callable[[str, bytes], None],
         now: Callable[[], int],
     ) -> None:
@@ -119,6 +120,8 @@ class StandstillReporter:
         """Whether another server has sent the message, or this one before it restarted."""
         self._sent: set[str] = set()
         """The channels to which this server has sent it."""
+        self._rejected: set[str] = set()
+        """The channels that reject it for good."""
         self._works: float | None = None
         """Since when (monotonic) the cluster works again."""
         self._next_call = self._next_attempt = 0.0
@@ -153,16 +156,19 @@ class StandstillReporter:
     async def _tell(self, standstill: Standstill) -> None:
         """Send the message to every channel that has not got it yet."""
         channels = {name: record.value.channel for name, record in self._mirror.channels.items()}
-        wanted = {name for name, channel in channels.items() if channel.cluster or channel.default} - self._sent
+        wanted = {name for name, channel in channels.items() if channel.cluster or channel.default}
+        wanted -= self._sent | self._rejected
         now, fault = self._now(), standstill.fault
         subject = Subject(ALARM, Outage(Problem.FAULT, self._since, now, detail=fault.text, title=fault.title))
         await asyncio.gather(*(self._tell_one(Notification(channel, now, (subject,))) for channel in sorted(wanted)))
 
     async def _tell_one(self, notification: Notification) -> None:
         channel = notification.channel
-        problem = await self._send(f"{ALARM}-{self._since}-{channel}", notification)
-        if problem:
-            log.error("can't report that no job starts: %s", problem, extra={"channel": channel})
+        delivery = await self._send(f"{ALARM}-{self._since}-{channel}", notification)
+        if delivery.rejected:
+            self._rejected.add(channel)
+        if delivery.error:
+            log.error("can't report that no job starts: %s", delivery.error, extra={"channel": channel})
             return
         if not self._sent:
             self._save()

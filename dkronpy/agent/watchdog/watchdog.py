@@ -358,7 +358,8 @@ class Watchdog:
         if mirror.pairing is not None:
             faults |= standby_faults(mirror.pairing.value)
         faults |= switch_faults(moving_jobs(mirror))
-        faults |= failing_channels(notification.value for notification in mirror.notifications.values())
+        changed = {name: record.value.since for name, record in mirror.channels.items()}
+        faults |= failing_channels((stored.value for stored in mirror.notifications.values()), changed, around.now())
         faults |= self._growth.faults()
         recently = time.monotonic() - CALLED
         faults |= {f"server/{name}": cut_off(name) for name, at in self._standstill.cut_off.items() if at > recently}

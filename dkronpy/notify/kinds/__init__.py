@@ -6,7 +6,7 @@ from abc import ABC, abstractmethod
 from enum import IntEnum
 from functools import cache
 from importlib import import_module
-from typing import Any, NamedTuple
+from typing import Any, ClassVar, NamedTuple
 
 from dkronpy.config import Settings
 from dkronpy.model.channel import Channel
@@ -50,6 +50,9 @@ class Letter(NamedTuple):
 
 class Courier(ABC):
     """Delivers to the channels of one kind. One object makes all attempts of a server."""
+
+    longest: ClassVar[float | None] = 60.0
+    """Seconds that an attempt may take; None if it limits each of its steps."""
 
     @abstractmethod
     async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:

@@ -12,6 +12,8 @@ from dkronpy.notify.mail import Mailer, compose, sender_of, server_of
 
 
 class MailCourier(Courier):
+    longest = None
+
     def __init__(self) -> None:
         self._mailer = Mailer()
 
@@ -19,7 +21,7 @@ class MailCourier(Courier):
         assert channel.mail is not None
         server, sender, to = server_of(channel.mail, settings), sender_of(channel.mail, settings), channel.mail.to
         mail = compose(letter.id, letter.facts.notification, letter.message, sender, to, letter.facts.now)
-        await self._mailer.send(letter.id, mail, server, to)
+        await self._mailer.send(letter.id, mail, server, to, settings)
 
     @staticmethod
     def fault(channel: Channel, settings: Settings) -> str:

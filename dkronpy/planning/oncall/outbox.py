@@ -38,6 +38,8 @@ class Delivery(msgspec.Struct, frozen=True):
     id: str
     at: int
     error: str = ""
+    rejected: bool = False
+    """Whether the receiver rejects it for good."""
 
 
 class Outbox:
@@ -179,9 +181,9 @@ class Outbox:
         id, at, old = delivery.id, delivery.at, self.notifications.get(delivery.id)
         if old is None or old.ended:
             return
-        new = replace(old, attempts=old.attempts + 1, error=delivery.error)
+        new = replace(old, attempts=old.attempts + 1, error=delivery.error, rejected=delivery.rejected)
         longest = LONGEST_URGENT_WAIT if any(subject.urgent for subject in old.subjects) else LONGEST_WAIT
-        if delivery.error and new.attempts * longest < TRIED_FOR:
+        if delivery.error and not delivery.rejected and new.attempts * longest < TRIED_FOR:
             self._put(id, replace(new, not_before=at + min(FIRST_WAIT << min(old.attempts, 20), longest)))
             newer = (one for other, one in self._to(_receiver(old)) if other > id and one.sent)
             self._withdraw(id, {_topic(subject) for one in newer for subject in one.subjects})

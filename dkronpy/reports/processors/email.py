@@ -36,7 +36,7 @@ async def send_mail(options: Email, result: Result, mailer: Mailer) -> None:
     subject = Subject(execution.job, Outage(Problem.FAILED, since=now, due=now))
     id = f"{execution.job}-{execution.id}"
     mail = compose(id, Notification("", now, (subject,)), message, sender, options.emails, now)
-    await mailer.send(id, mail, server, options.emails)
+    await mailer.send(id, mail, server, options.emails, result.settings)
 
 
 def _server(provider: Provider) -> MailServer:

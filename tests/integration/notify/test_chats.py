@@ -164,5 +164,5 @@ async def test_a_short_retry_after_is_awaited(
 
     here = world(server, "slack")
     server.reply = reply
-    error = await here.messenger.attempt("id", notification(failed("backup")))
+    error = (await here.messenger.attempt("id", notification(failed("backup")))).error
     assert (len(server.requests), "answered 429" not in error) == (requests, arrives)

@@ -141,7 +141,7 @@ async def test_attempts_go_on_where_the_rate_limit_stopped_them(ops: OnCall) -> 
     errors, opened = [], []
     for _ in range(3):
         ops.server.requests.clear()
-        errors.append("answered 429" in await ops.world.messenger.attempt("id", notification(*subjects)))
+        errors.append("answered 429" in (await ops.world.messenger.attempt("id", notification(*subjects))).error)
         opened.append(len(ops.pager.open))
     assert (errors, opened) == ([True, True, False], [40, 80, 100])
     assert "job job-99" in ops.pager.pages[:40]
@@ -153,7 +153,7 @@ async def test_an_event_that_is_refused_holds_back_no_other_and_repeats_none(ops
     ops.server.reply = lambda request: web.Response(status=400) if "poison" in request.text else ops.service(request)
     letter = notification(failed("poison"), on(Occasion.RETURNED), *map(failed, "abcdefghijk"), made=NOW + 9)
     for _ in range(2):
-        assert "answered 400" in await ops.world.messenger.attempt("id", letter)
+        assert "answered 400" in (await ops.world.messenger.attempt("id", letter)).error
         assert (len(ops.pager.open), ops.pager.pages.count(BACKUP)) == (12, 2)
 
 
@@ -170,7 +170,7 @@ async def test_opsgenie_closes_an_alert_before_it_gets_the_next(server: Receiver
 
 async def test_an_error_has_no_key(ops: OnCall) -> None:
     ops.server.reply, ops.server.status, ops.server.answer = None, 401, f"{KEY} is not valid"
-    error = await ops.world.messenger.attempt("id", notification(failed("backup")))
+    error = (await ops.world.messenger.attempt("id", notification(failed("backup")))).error
     assert error.endswith("answered 401: check its URL and headers")
 
 

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
+import socket
 from pathlib import Path
 
 import pytest
 
 from dkronpy.notify.http import NotSent
+from dkronpy.planning.oncall.outbox import Outbox
 from tests.support.certificates import Authority, make_certificates
 from tests.support.mail_server import HOST, MailServer, mail_server, server_tls
 from tests.support.notifying import World, failed, notification
@@ -126,13 +129,60 @@ async def test_a_server_that_rejects_hangs_or_is_away(monkeypatch: pytest.Monkey
         )
         server.reject = ""
         server.hanging = True
-        monkeypatch.setattr("dkronpy.notify.mail.TIMEOUT", 0.2)
+        monkeypatch.setattr("dkronpy.notify.mail.CONFIRMATION", 0.2)
         assert "did not answer in time" in await why(here.messenger.send("id", notification(failed("backup"))))
         monkeypatch.undo()
         server.hanging = False
         await here.messenger.send("id", notification(failed("backup")))
         assert len(server.mails) == 1
     assert "can't be reached" in await why(here.messenger.send("id", notification(failed("backup"))))
+
+
+async def test_a_mail_server_may_take_minutes_to_confirm(monkeypatch: pytest.MonkeyPatch) -> None:
+    with mail_server() as server:
+        here, loop = world(server), asyncio.get_running_loop()
+        server.unconfirmed = True
+        sending = asyncio.create_task(here.messenger.attempt("id", notification(failed("backup"))))
+        while not (server.mails or sending.done()):
+            await asyncio.wait([sending], timeout=0.01)
+        clock = loop.time
+        monkeypatch.setattr(loop, "time", lambda: clock() + 9 * 60)
+        await asyncio.wait([sending], timeout=0.05)  # all earlier timers come first
+        server.unconfirmed = False
+        assert not sending.done()
+        assert (await sending).error == ""
+
+
+async def test_what_is_rejected_for_good_is_not_tried_again() -> None:
+    with mail_server() as server:
+        here, about = world(server), notification(failed("backup"))
+        server.reject_receiver = {"ops@example.com": "550 5.1.1 no such user", "bob@example.com": "450 later"}
+        first = await here.messenger.attempt("id", about)
+        assert (first.rejected, first.error.endswith("bob@example.com: 450 later (and 1 more)")) == (False, True)
+        server.reject_receiver = {}
+        second = await here.messenger.attempt("id", about)
+        assert (second.rejected, second.error.endswith("ops@example.com: 550 5.1.1 no such user")) == (True, True)
+        assert server.asked == ["ops@example.com", "bob@example.com", "bob@example.com"]
+        for server.reject, final in (("550 5.7.1 spam", True), ("451 4.3.0 busy", False), ("530 log in", False)):
+            assert (await here.messenger.attempt("other", about)).rejected is final
+    outbox = Outbox({}, {"id": about})
+    outbox.record(second, here.now)
+    assert (outbox.notifications["id"].ended, outbox.notifications["id"].rejected) == (second.at, True)
+
+
+@pytest.mark.parametrize(
+    ("host", "setting", "greeting"),
+    [
+        ("cron1.example.com", "", "cron1.example.com"),
+        ("localhost", "", f"[{HOST}]"),
+        ("cron1.example.com", "out.example.com", "out.example.com"),
+    ],
+)
+async def test_the_greeting_is_a_full_name(monkeypatch: pytest.MonkeyPatch, host: str, setting: str, greeting: str):
+    monkeypatch.setattr(socket, "gethostname", lambda: host)
+    with mail_server() as server:
+        await world(server, mail_helo=setting).messenger.send("id", notification(failed("backup")))
+        assert server.mails[0].helo == greeting
 
 
 async def test_the_servers_login_is_not_sent_to_another_server() -> None:

@@ -56,18 +56,18 @@ def test_a_dead_server_with_a_seat_in_the_store_is_one_story() -> None:
 
 def test_a_channel_fails_while_its_newest_message_is_tried_again() -> None:
     waiting = Notification("ops", 1, (), attempts=1, error="its mail server is away")
-    ((name, fault),) = failing_channels([waiting, Notification("web", 2, (), ended=3)]).items()
+    ((name, fault),) = failing_channels([waiting, Notification("web", 2, (), ended=3)], {}, 0).items()
     assert name == "channel/ops"
     assert fault.text.startswith("Messages to the channel ops fail. Its mail server is away. ")
     assert fault.text.endswith(": dkron channel test ops")
-    assert failing_channels([waiting, Notification("ops", 2, ())]) == {name: fault}, "that one wasn't tried yet"
-    assert failing_channels([Notification("ops", 2, (), ended=3), waiting]) == {}
+    assert failing_channels([waiting, Notification("ops", 2, ())], {}, 0) == {name: fault}, "that one wasn't tried yet"
+    assert failing_channels([Notification("ops", 2, (), ended=3), waiting], {}, 0) == {}
     given_up = Notification("ops", 1, (), attempts=80, error="its mail server is away", ended=5)
-    assert failing_channels([given_up]) == {}
+    assert failing_channels([given_up], {}, 0) == {}
 
 
 def test_mail_servers_may_defer_the_first_message_for_some_minutes() -> None:
-    (fault,) = failing_channels([Notification("ops", 1, (), error="450 4.2.0 greylisted")]).values()
+    (fault,) = failing_channels([Notification("ops", 1, (), error="450 4.2.0 greylisted")], {}, 0).values()
     assert fault.patience > 600
 
 
@@ -77,7 +77,7 @@ def test_only_the_first_sentence_about_owners_names_none_of_them() -> None:
         Notification("owner", made, (), address, error=f"the mail server rejects the receiver {address}")
         for made, address in enumerate(addresses)
     ]
-    ((name, fault),) = failing_channels(waiting).items()
+    ((name, fault),) = failing_channels(waiting, {}, 0).items()
     first, _, others = fault.text.partition(". ")
     assert (name, first) == ("channel/owner", "Messages to owners of jobs fail")
     assert "a@example.com, b@example.com, c@example.com, d@example.com, e@example.com and 2 more" in others
@@ -89,3 +89,12 @@ def test_names_only_some_overdue_jobs() -> None:
     assert "job4 (" in text
     assert "job5" not in text
     assert " and 95 more. Restart the agent on s1, so" in text
+
+
+def test_a_rejected_message_is_a_fault_for_a_day_or_until_its_channel_changes() -> None:
+    rejected = [Notification("ops", DAY, (), ended=DAY, error="550 no such user", rejected=True)]
+    (fault,) = failing_channels(rejected, {"ops": 1}, DAY + 1).values()
+    assert "550 no such user; that message is not sent again" in fault.text
+    assert failing_channels(rejected, {"ops": 1}, 2 * DAY) == {}
+    assert failing_channels(rejected, {"ops": DAY + 1}, DAY + 2) == {}
+    assert failing_channels(rejected, {}, DAY + 2) == {}

@@ -16,6 +16,7 @@ from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.model.channel import Channel, ChannelRecord
 from dkronpy.model.notification import Alarm, Notification
+from dkronpy.planning.oncall.outbox import Delivery
 from dkronpy.store.contract import Put
 from tests.support.memory_store import MemoryData, MemoryStore
 
@@ -60,11 +61,11 @@ class World:
         """Start a server. With `gossip`, it gets all recent events again."""
         mirror = self.mirrors[name]
 
-        async def send(id: str, notification: Notification) -> str:
+        async def send(id: str, notification: Notification) -> Delivery:
             if notification.channel in self.broken:
-                return "no route to host"
+                return Delivery(id, 0, "no route to host")
             self.messages.append((name, id, notification))
-            return ""
+            return Delivery(id, 0)
 
         self.servers[name] = StandstillReporter(
             name,
