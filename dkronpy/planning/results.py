@@ -66,7 +66,7 @@ def apply_results(board: Board, step: Step, now: int) -> None:
         report = inbox.started.pop(key)
         execution = board.execution(key)
         if execution is not None and execution.state is State.DISPATCHED:
-            board.start_failures.started(execution.node)
+            board.start_failures.forgive(execution.node)
             replace(board, step, msgspec.structs.replace(execution, state=State.RUNNING, started=report.at))
 
 
@@ -77,7 +77,7 @@ def _apply_result(board: Board, step: Step, report: Ended, now: int) -> None:
     execution = board.execution(report.key)
     if execution is not None and execution.state is State.DISPATCHED:
         if report.started is not None:
-            board.start_failures.started(execution.node)
+            board.start_failures.forgive(execution.node)
         elif report.declined:
             board.start_failures.failed(report, now)
             if pass_on(board, step, execution, report.error):

@@ -42,8 +42,8 @@ class StartFailures:
         else:
             self.without_runner.pop(node, None)
 
-    def started(self, node: str) -> None:
-        """Note that a node has started an execution."""
+    def forgive(self, node: str) -> None:
+        """Forget a node's failed starts, because it has started an execution or was repaired."""
         self._streaks.pop(node, None)
         self._faulty.pop(node, None)
 

@@ -230,16 +230,6 @@ def cluster_faults(
     return faults
 
 
-def start_faults(failing: Mapping[str, str], nodes: Sequence[Member], drained: Collection[str]) -> dict[str, Fault]:
-    """Return a fault for each node in service that fails all starts. `failing` has the reasons, by node."""
-    advice = "Its runs go to other nodes where their tags allow that. Repair the node, or change the jobs' tags."
-    return {
-        f"starts/{node.name}": Fault(f"The node {node.name} can't start runs.", f"{sentence(reason)} {advice}")
-        for node in nodes
-        if (reason := failing.get(node.name)) and node.alive and node.name not in drained
-    }
-
-
 def standby_faults(pairing: Pairing) -> dict[str, Fault]:
     """Return the faults of a cluster that has a standby, or is one."""
     faults: dict[str, Fault] = {}

@@ -18,23 +18,25 @@ from dkronpy.agent.watchdog.alarms import Fault, sentences, some
 
 
 class FaultKind(msgspec.Struct, frozen=True):
-    """The titles of an alarm about `one` node and about `several`. `advice` follows the node's own messages. If the
-    node also has the kind `cause`, that alarm tells of both. If more than `few` nodes have the fault, they share one
-    alarm, whose name is the kind."""
+    """The titles of an alarm about `one` node and about `several`. `advice` follows the node's own messages.
+
+    If the node also has one of the `causes`, that alarm tells of both. If more than `few` nodes have the fault, they
+    share one alarm, whose name is the kind. A `pressing` fault only waits until its cause can be known."""
 
     one: str
     several: str
     advice: str = ""
-    cause: str = ""
+    causes: tuple[str, ...] = ()
     few: int = 3
+    pressing: bool = False
 
 
 KINDS: Final = {
     "activity-log": FaultKind(
-        "{node} can't write its activity log",
+        "The server {node} can't write its activity log",
         "Several servers can't write their activity logs",
         "Repair that before the server stops, or the log will lack these acts",
-        cause="disk",
+        causes=("disk",),
     ),
     "certificates": FaultKind(
         "{node} has a problem with its certificates", "Several nodes have a problem with their certificates"
@@ -53,10 +55,10 @@ KINDS: Final = {
         "Without space, no job starts there. Free some space; on a server, you can keep less history (retention-…)",
     ),
     "etcd": FaultKind(
-        "{node} has a problem with the embedded store",
+        "The server {node} has a problem with the embedded store",
         "Several servers have a problem with the embedded store",
         "To see its members: dkron cluster status",
-        cause="disk",
+        causes=("disk",),
         few=1,
     ),
     "job-dir": FaultKind(
@@ -74,19 +76,26 @@ KINDS: Final = {
         "The clock of the node {node} is wrong",
         "The clocks of several nodes differ from the leader's",
         "Its jobs start on time but see the wrong time. Set its clock, and keep it right with NTP",
-        cause="clock",
+        causes=("clock",),
     ),
     "runner": FaultKind(
-        "{node} can't start jobs",
+        "The node {node} can't start jobs",
         "Several nodes can't start jobs",
         "Check the machine's memory, its limit of processes, and the data directory",
-        cause="disk",
+        causes=("disk",),
+    ),
+    "starts": FaultKind(
+        "The node {node} can't start runs",
+        "Several nodes can't start runs",
+        "Its runs go to other nodes where their tags allow that. Repair the node, or change the jobs' tags",
+        causes=("disk", "runner"),
+        pressing=True,
     ),
     "trigger-files": FaultKind(
-        "{node} can't handle trigger files",
+        "The server {node} can't handle trigger files",
         "Several servers can't handle trigger files",
         "Their runs wait. Check that trigger-dir is there, and that the server's user may write to it",
-        cause="disk",
+        causes=("disk",),
     ),
     "unreachable": FaultKind(
         "The node {node} is alive, but can't be reached",
@@ -96,6 +105,8 @@ KINDS: Final = {
 }
 """By the part of the alarm's name before the slash. Other kinds that a node tells are left out."""
 
+CAUSE_KNOWN: Final = 30.0
+"""Seconds within which a server hears of a node's fault, unless there are hundreds of nodes."""
 CLOCK_OFF: Final = 2.0
 """By how many seconds the clock of a node may be off, as for the leader's log."""
 _NAMED: Final = 20
@@ -120,12 +131,13 @@ def node_faults(told: Mapping[str, Faults], raised: Collection[str], silenced: C
     for kind, words in KINDS.items():
         having = sorted(node for node in told if kind in told[node])
         own = {node: _fault(node, kind, told[node]) for node in having}
-        counted = [node for node in having if words.cause not in told[node] and node not in silenced]
+        counted = [node for node in having if told[node].keys().isdisjoint(words.causes) and node not in silenced]
         sharing = [node for node in counted if f"{kind}/{node}" not in raised]
         if sharing and (len(counted) > words.few or kind in raised):
             example = f"On {sharing[0]}: {own[sharing[0]].details}"
             details = f"This concerns {some(sharing, _NAMED)}. {example}"
-            faults[kind] = Fault(f"{words.several}.", details, alarms.LASTING, live=True)
+            patience = min(own[node].patience for node in sharing)
+            faults[kind] = Fault(f"{words.several}.", details, patience, live=True)
             own |= {node: replace(own[node], patience=math.inf) for node in sharing}
         faults |= {f"{kind}/{node}": fault for node, fault in own.items()}
     return faults
@@ -133,7 +145,12 @@ def node_faults(told: Mapping[str, Faults], raised: Collection[str], silenced: C
 
 def _fault(node: str, kind: str, told: Faults) -> Fault:
     words = KINDS[kind]
-    effects = [text for other, effect in KINDS.items() if effect.cause == kind for text in told.get(other, ())]
-    patience = math.inf if words.cause in told else alarms.LASTING
-    details = sentences([*told[kind], *effects, words.advice]).strip()
-    return Fault(f"{words.one.format(node=node)}.", details, patience, live=True)
+    effects = {other: effect for other, effect in KINDS.items() if other in told and kind in effect.causes}
+    texts = [*told[kind], *(f"{effect.one.format(node=node)}: {told[other][0]}" for other, effect in effects.items())]
+    if not told.keys().isdisjoint(words.causes):
+        patience = math.inf
+    elif any(effect.pressing for effect in effects.values()):
+        patience = 0.0
+    else:
+        patience = CAUSE_KNOWN if words.pressing else alarms.LASTING
+    return Fault(f"{words.one.format(node=node)}.", sentences([*texts, words.advice]).strip(), patience, live=True)

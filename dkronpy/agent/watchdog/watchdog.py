@@ -26,7 +26,6 @@ from dkronpy.agent.watchdog.alarms import (
     no_leader,
     overdue_fires,
     standby_faults,
-    start_faults,
     switch_faults,
 )
 from dkronpy.agent.watchdog.growth import GrowthWatcher, was_alone
@@ -279,6 +278,8 @@ class Watchdog:
         )
         self.warnings: list[str] = []
         """The titles of the other nodes' faults, also of those that are no alarms yet."""
+        self._hindered: set[str] = set()
+        """The nodes that had a reason to fail all starts at the last check."""
         self._epoch = 0
         self._commit = 0
         self._committed = 0.0
@@ -353,8 +354,6 @@ class Watchdog:
             None if mirror.pause is None or mirror.dormant else mirror.pause.value,
             around.now(),
         )
-        if lead is not None:
-            faults |= start_faults(lead.board.start_failures.failing(around.now()), around.nodes(), mirror.drains)
         if mirror.pairing is not None:
             faults |= standby_faults(mirror.pairing.value)
         faults |= switch_faults(moving_jobs(mirror))
@@ -400,12 +399,24 @@ class Watchdog:
         """Return the current faults of all nodes, by the name of their alarm."""
         mirror, now = self._around.mirror, self._around.now()
         told = {node: faults for node, faults in self._around.inquiry.faults().items() if faults}
-        for node, faults in wrong_clocks(self._around.offsets()).items():
+        for node, faults in (*wrong_clocks(self._around.offsets()).items(), *self._failed_starts(told).items()):
             told[node] = {**told.get(node, {}), **faults}
         silences = [one.value for one in mirror.silences.values() if silent_until(one.value, now) is not None]
         general = [silence for silence in silences if silence.nodes and not silence.channels]
         silenced = {node for node in told if any(silence.covers("", (node,), "") for silence in general)}
         return node_faults(told, mirror.open_alarms, silenced)
+
+    def _failed_starts(self, told: Mapping[str, Faults]) -> dict[str, Faults]:
+        """Return the faults of the nodes in service that fail all starts. Failures whose cause is over don't count."""
+        around, now = self._around, self._around.now()
+        lead, in_service = around.metrics.lead, self._alive(servers=False) - around.mirror.drains.keys()
+        hindered = {node for node, faults in told.items() if not faults.keys().isdisjoint(KINDS["starts"].causes)}
+        if lead is not None:
+            for node in self._hindered - hindered:
+                lead.board.start_failures.forgive(node)
+        self._hindered = hindered
+        failing = lead.board.start_failures.failing(now) if lead is not None else dict[str, str]()
+        return {node: {"starts": [reason]} for node, reason in failing.items() if node in in_service}
 
     def _unsure(self) -> set[str]:
         """Return the alarms about nodes that have not answered yet, and those that old servers keep themselves."""

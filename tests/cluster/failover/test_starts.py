@@ -50,8 +50,9 @@ def test_runs_leave_an_agent_whose_disk_is_full(make_cluster: Callable[..., Clus
         until(declined_thrice, 60, "the agent declines three runs")
         shown = server.dkron("execution", "show", "job", declined[0]["id"], "--format=pretty")
         assert f"{agent.name}: run_dir: can't create" in shown
-        until(lambda: f"The node {agent.name} can't start runs" in server.dkron("status"), 60, "status names the agent")
-        assert "No space left on device" in server.dkron("status")
+        until(lambda: "No space left on device" in server.dkron("status"), 60, "status says why")
+        assert f"The node {agent.name} can't start runs" in server.dkron("status")
+        assert server.call("GET", "/health")["alarms"] == [f"disk/{agent.name}"], "it is one story"
         job = server.call("GET", "/v1/jobs/job")
         assert (job["error_count"], job["success_count"]) == (0, len(cluster.witness.read_text().splitlines()))
         agent.clean_up()

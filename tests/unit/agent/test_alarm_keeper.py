@@ -160,3 +160,11 @@ async def test_knows_that_alarms_cannot_be_written(world: World) -> None:
     await world.pass_time(5, lambda name: faults if name == "s1" else {})
     assert world.keepers["s1"].unwritten is None
     await world.stores["s1"].commit([], [Delete(KEYS.alarm("disk/s1"))])
+
+
+async def test_the_alarm_about_an_agent_outlasts_its_reboot(world: World) -> None:
+    await world.pass_time(40, lambda _: {"runner/a1": FULL})
+    await world.pass_time(GONE - 60, lambda _: {})
+    assert not world.alarms["runner/a1"].ended
+    await world.pass_time(120, lambda _: {})
+    assert world.alarms["runner/a1"].text == "a1 has been gone for an hour, and its alarm runner/a1 with it."

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import pytest
 
 from dkronpy.agent.status import Faults, lack_of_room
-from dkronpy.agent.watchdog.node_faults import KINDS, node_faults, wrong_clocks
+from dkronpy.agent.watchdog.node_faults import CAUSE_KNOWN, KINDS, node_faults, wrong_clocks
 from dkronpy.notify.faults import _REPAIRED
 
 GB = 1 << 30
@@ -73,8 +73,17 @@ def test_a_full_disk_is_one_story() -> None:
     told = {"a1": {**FULL, "runner": ["can't start a runner: No space left on device"]}}
     ((name, text),) = due(told).items()
     assert name == "disk/a1"
-    assert "has 0 MB left. Can't start a runner: No space left on device. Without space" in text
+    assert "has 0 MB left. The node a1 can't start jobs: can't start a runner: No space left on device. " in text
     assert "runner/a1" in node_faults(told, (), ()), "an alarm that it already has does not end"
+
+
+def test_failed_starts_make_the_alarm_of_their_cause_due_at_once() -> None:
+    failing = {"starts": ["the journal can't be written"]}
+    assert node_faults({"a1": failing}, (), ())["starts/a1"].patience == CAUSE_KNOWN
+    told = {"a1": {**FULL, **failing}}
+    assert set(due(told)) == {"disk/a1"}
+    assert "The node a1 can't start runs: the journal can't be written." in due(told)["disk/a1"]
+    assert node_faults(told, (), ())["disk/a1"].patience == 0
 
 
 def test_many_nodes_share_one_alarm() -> None:
