@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-import socket
 from collections.abc import Callable, Coroutine
 from contextlib import AsyncExitStack
 from typing import Any, Final
@@ -15,8 +14,9 @@ from dkronpy.agent.startup import StartError
 from dkronpy.api.auth import HttpsFiles
 from dkronpy.api.auth import Tls as ApiTls
 from dkronpy.config import Settings
-from dkronpy.config.addresses import family
 from dkronpy.metrics.gauges import CertificateGauge
+from dkronpy.net.hosts import join_host_port
+from dkronpy.net.sockets import EVERYWHERE, bound
 from dkronpy.rpc import tls
 from dkronpy.rpc.tls import Tls as RpcTls
 from dkronpy.tls.pem import BadCertificate
@@ -55,14 +55,15 @@ async def listen(stack: AsyncExitStack, app: web.Application, host: str, port: i
     await runner.setup()
     stack.push_async_callback(runner.cleanup)
     try:
-        if tls is None:
-            await web.TCPSite(runner, host, port, backlog=BACKLOG).start()
+        if tls is None:  # an event loop takes "::" for IPv6 alone
+            await web.TCPSite(runner, None if host == EVERYWHERE else host, port, backlog=BACKLOG).start()
         else:
-            listener = socket.create_server((host, port), family=family(host), backlog=BACKLOG)
+            listener = stack.enter_context(bound(host, port))
+            listener.listen(BACKLOG)
             assert runner.server is not None, "setup() makes the server"
             stack.push_async_callback(Port(listener, runner.server, tls).close)
     except OSError as error:
-        raise StartError(f"can't listen on {host}:{port}: {error.strerror or error}") from error
+        raise StartError(f"can't listen on {join_host_port(host, port)}: {error.strerror or error}") from error
 
 
 # ---- Certificates: those for other nodes, and a server's for the callers of its API.

@@ -7,7 +7,6 @@ import errno
 import fcntl
 import logging
 import os
-import socket
 import tempfile
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager
@@ -16,7 +15,6 @@ from typing import IO, Final, Protocol
 
 from dkronpy import __version__
 from dkronpy.config import Address, Settings
-from dkronpy.config.addresses import family
 from dkronpy.config.settings import GOSSIP_PORT
 from dkronpy.discovery.providers import Endpoint
 from dkronpy.discovery.search import ProviderSearch, announce
@@ -25,6 +23,8 @@ from dkronpy.gossip.serf.members import TagsError, encode_tags
 from dkronpy.metrics.statsd import Statsd
 from dkronpy.model.member import EXECUTORS, Member
 from dkronpy.model.units import SECOND
+from dkronpy.net.hosts import join_host_port
+from dkronpy.net.sockets import bound
 from dkronpy.tasks import needed
 
 log = logging.getLogger(__name__)
@@ -108,14 +108,12 @@ def lock(data_dir: Path) -> IO[str]:
 
 def check_port(host: str, port: int, what: str) -> None:
     """Raise StartError if a TCP port can't be used. `what` names its setting."""
-    with socket.socket(family(host), socket.SOCK_STREAM) as probe:
-        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        try:
-            probe.bind((host, port))
-        except OSError as error:
-            raise StartError(
-                f"can't listen on {host}:{port} for {what}: {error.strerror}; choose another address"
-            ) from error
+    try:
+        bound(host, port).close()
+    except OSError as error:
+        raise StartError(
+            f"can't listen on {join_host_port(host, port)} for {what}: {error.strerror}; choose another address"
+        ) from error
 
 
 # ---- How a node presents itself to the cluster.
@@ -135,7 +133,7 @@ def member_of(settings: Settings) -> Member:
         "dkron_server": str(settings.server).lower(),
         "dkron_version": __version__,
         "dkron_rpc_addr": rpc_addr,
-        "http_addr": f"{settings.http_host}:{settings.http_port}",
+        "http_addr": join_host_port(settings.http_host, settings.http_port),
         **({} if settings.http_scheme == "http" else {"http_scheme": settings.http_scheme}),
     }
     return Member(settings.node_name, settings.advertise_host, settings.advertise_port, chosen | fixed)

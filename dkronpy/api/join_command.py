@@ -14,12 +14,12 @@ from typing import Any, Final
 import msgspec
 
 from dkronpy.config import Address, Backend, Settings
-from dkronpy.config.addresses import family
 from dkronpy.config.keys import Key, ValueKind
 from dkronpy.config.settings import GOSSIP_PORT, HTTP_PORT, KEYS, RPC_PORT, etcd_port_for
 from dkronpy.model.member import Member
 from dkronpy.model.retention import NO_LIMIT
 from dkronpy.model.units import format_duration, format_size
+from dkronpy.net.sockets import ALL_IPV4, EVERYWHERE, bound
 
 
 class CommandLineShape(msgspec.Struct, frozen=True):
@@ -193,7 +193,7 @@ def _elsewhere(settings: Settings, *, agent: bool) -> list[str]:
 
 def _everywhere(host: str, port: int) -> Address:
     """Return the address of all interfaces in the family of a host."""
-    return Address("::" if ":" in host else "0.0.0.0", port)
+    return Address(EVERYWHERE if ":" in host else ALL_IPV4, port)
 
 
 def _advice(settings: Settings, *, agent: bool) -> Iterator[str]:
@@ -202,8 +202,6 @@ def _advice(settings: Settings, *, agent: bool) -> Iterator[str]:
         ports.append(str(settings.etcd_port))
     yield f"The machines must reach each other at the ports {', '.join(ports)}."
     yield "The node takes its machine's name, and keeps its data in ./dkron.data; see --node-name and --data-dir."
-    if ":" in settings.advertise_host:
-        yield "Add --advertise-addr with the IPv6 address of the new machine."
     if not agent and settings.job_dir is not None:
         yield f"To keep the jobs of {settings.job_dir.absolute()} in sync there too, copy it and add --job-dir."
 
@@ -237,16 +235,16 @@ def _is_free(address: Address) -> bool:
     """Whether a node could listen there, by TCP and UDP."""
     try:
         for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
-            with socket.socket(family(address.host), kind) as probe:
-                probe.bind((address.host, address.port))
-    except (OSError, OverflowError):
+            bound(address.host, address.port, kind).close()
+    except OSError:
         return False
-    return True
+    return address.port <= 65535
 
 
 def _restart(settings: Settings, key: str) -> CommandLineShape:
     """Return the command line of this server with an address that other machines reach, and with a key."""
-    arguments = ["agent", "--server", "--bind-addr", str(_everywhere("", settings.bind_port or GOSSIP_PORT))]
+    bind = _everywhere(settings.advertise_host, settings.bind_port or GOSSIP_PORT)
+    arguments = ["agent", "--server", "--bind-addr", str(bind)]
     arguments += ["--data-dir", str(settings.data_dir.absolute())]
     arguments += _Changed(settings, [name for name in KEYS if name not in _PLACE]).arguments
     key = key or base64.b64encode(secrets.token_bytes(32)).decode()

@@ -22,6 +22,7 @@ from dkronpy.model.executors import known
 from dkronpy.model.member import Member
 from dkronpy.model.options import Description, OptionType
 from dkronpy.model.records import SourceReport, SourceState
+from dkronpy.net.hosts import join_host_port
 from dkronpy.planning.targeting import able, matching
 
 # ---- /v1/nodes: the nodes, the number of their executions, and the jobs that can run on them.
@@ -107,7 +108,7 @@ class NodeRoutes:
         return [
             NodeShape(
                 name=member.name,
-                address=f"{member.addr}:{member.port}",
+                address=join_host_port(member.addr, member.port),
                 status=member.status.name.lower(),
                 server=member.tags.get("server") == "true",
                 leader=member.name == leader,

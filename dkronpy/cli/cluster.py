@@ -23,6 +23,7 @@ from dkronpy.cli.parser import add_command, add_group
 from dkronpy.cli.silences import silence_fields
 from dkronpy.cli.terminal import show_time
 from dkronpy.client import NotFound, Unreachable, Untrusted
+from dkronpy.net.hosts import join_host_port
 
 if TYPE_CHECKING:
     from argparse import Namespace
@@ -179,7 +180,7 @@ def list_members(context: Context, _arguments: Namespace) -> Exit:
     listing = Listing(
         (
             Column("NAME", lambda member: member["Name"], whole=True),
-            Column("ADDRESS", lambda member: f"{member['Addr']}:{member['Port']}", rank=2),
+            Column("ADDRESS", lambda member: join_host_port(member["Addr"], member["Port"]), rank=2),
             Column("STATUS", lambda member: member["statusText"], style=state_style),
             Column("ROLE", role, rank=1),
             Column("VERSION", lambda member: member["Tags"].get("dkron_version", ""), rank=4),

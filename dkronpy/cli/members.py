@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.node_impact import impact_notes
 from dkronpy.client import DEFAULT_URL, Unreachable
+from dkronpy.net.hosts import join_host_port, split_host_port
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -39,12 +40,12 @@ def client_of(context: Context, known: Client, server: Member) -> Client:
     """Return a client of a server, at the address in its tags. `known` is the client that listed it: a token that was
     sent over TLS is not sent without it. Raises CommandError if another server answers there."""
     name, tags = server["Name"], server["Tags"]
-    host, _, port = tags.get(ADDRESS_TAG, "").rpartition(":")
+    host, port = _tagged(server, ADDRESS_TAG)
     if not host:
         raise CommandError(f"{name} does not advertise the address of its API: pass it with --api")
     scheme = "https" if tags.get(SCHEME_TAG) == "https" else urlsplit(known.url).scheme
-    host = server["Addr"] if host.strip("[]") in ("0.0.0.0", "::") else host.strip("[]")
-    client = context.client_for(_url(scheme, host, port))
+    host = server["Addr"] if host in ("0.0.0.0", "::") else host
+    client = context.client_for(f"{scheme}://{join_host_port(host, port)}")
     if (answering := client.index()["agent"]["name"]) != name:
         raise CommandError(
             f"{client.url}, the address of {name}, belongs to {answering}; pass the right address with --api"
@@ -59,8 +60,12 @@ def remove_node(context: Context, client: Client, name: str) -> Exit:
     return Exit.OK
 
 
-def _url(scheme: str, host: str, port: object) -> str:
-    return f"{scheme}://[{host}]:{port}" if ":" in host else f"{scheme}://{host}:{port}"
+def _tagged(member: Member, tag: str) -> tuple[str, int]:
+    """Return the host and the port in a tag; an empty host if it has none."""
+    try:
+        return split_host_port(member["Tags"].get(tag, ""))
+    except ValueError:
+        return "", 0
 
 
 # ---- --rpc-addr. Dkron's commands connect to that port. Here it only names a node, and the API does the work, so that
@@ -105,13 +110,13 @@ def _cluster(context: Context, address: Address) -> tuple[Client, list[Member]]:
     except Unreachable:
         if context.url != DEFAULT_URL or context.token or address.unspecified:
             raise
-    client = context.client_for(_url("http", address.host, urlsplit(DEFAULT_URL).port))
+    client = context.client_for(f"http://{join_host_port(address.host, urlsplit(DEFAULT_URL).port)}")
     return client, client.members()
 
 
 def _meanings(host: str) -> list[set[str]]:
     """Return the hosts that a node may advertise if it is reached at this one, the best match first."""
-    from dkronpy.config.addresses import Address, interface_addresses
+    from dkronpy.config.addresses import Address, interface_addresses, ipv6_addresses
 
     try:
         resolved = {str(entry[4][0]) for entry in socket.getaddrinfo(host, None)}
@@ -119,15 +124,16 @@ def _meanings(host: str) -> list[set[str]]:
         return [{host.lower()}]  # only the nodes may be able to resolve it
     addresses = [Address(ip, 0) for ip in resolved]
     here = any(address.loopback or address.unspecified for address in addresses)
-    own = {ip for ip in interface_addresses().values() if not Address(ip, 0).loopback} if here else set[str]()
+    machine = [*interface_addresses().values(), *ipv6_addresses().values()] if here else []
+    own = {ip for ip in machine if not Address(ip, 0).loopback}
     if any(address.unspecified for address in addresses):
-        own.add("127.0.0.1")
+        own |= {"127.0.0.1", "::1"}
     return [{host.lower(), *resolved}, own]
 
 
 def _listens(member: Member, hosts: set[str], port: int) -> bool:
-    host, _, its_port = member["Tags"].get("rpc_addr", "").rpartition(":")
-    return its_port == str(port) and not hosts.isdisjoint({host.strip("[]").lower(), member["Addr"]})
+    host, its_port = _tagged(member, "rpc_addr")
+    return its_port == port and not hosts.isdisjoint({host.lower(), member["Addr"]})
 
 
 def _addresses(members: Sequence[Member]) -> str:

@@ -7,6 +7,8 @@ import io
 import socket
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from dkronpy.net.hosts import join_host_port
+
 if TYPE_CHECKING:
     from collections.abc import Mapping
     from io import BufferedReader
@@ -41,7 +43,7 @@ class Connection:
 
     def __init__(self, host: str, port: int | None, timeout: float, *, tls: Certificates | None) -> None:
         self._address = (host, port or (80 if tls is None else 443))
-        self._name = (f"[{host}]" if ":" in host else host) + (f":{port}" if port else "")
+        self._name = join_host_port(host, port)
         self._tls = tls
         self._timeout = timeout
         self._opened: tuple[socket.socket, BufferedReader] | None = None

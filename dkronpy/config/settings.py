@@ -29,6 +29,8 @@ from dkronpy.config.tokens import Token
 from dkronpy.discovery.providers import Lookup
 from dkronpy.model.retention import NO_LIMIT
 from dkronpy.model.units import format_duration, parse_duration, parse_size
+from dkronpy.net.hosts import join_host_port
+from dkronpy.net.sockets import ALL_IPV4, EVERYWHERE
 from dkronpy.node.limits import parse as parse_command
 
 if TYPE_CHECKING:
@@ -56,7 +58,9 @@ def _default_history(data: dict[str, Any]) -> str:
 def _default_advertise(data: dict[str, Any]) -> Address:
     """Return `bind_addr`, or this machine's likeliest address if that stands for all interfaces."""
     bind: Address = data["bind_addr"]
-    return Address(reachable_ip() or bind.host, bind.port) if bind.unspecified else bind
+    if not bind.unspecified:
+        return bind
+    return Address(reachable_ip(4 if bind.host == ALL_IPV4 else 6) or bind.host, bind.port)
 
 
 def etcd_port_for(rpc_port: int) -> int:
@@ -581,7 +585,8 @@ class Settings(SignInSettings, NotificationSettings):
 
     @property
     def http_host(self) -> str:
-        return self.http_addr.host
+        """The host on which the API listens. If that is `bind-addr`'s, it has the same meaning."""
+        return self.bind_host if self.http_addr.host == self.bind_addr.host else self.http_addr.host
 
     @property
     def http_port(self) -> int:
@@ -593,8 +598,8 @@ class Settings(SignInSettings, NotificationSettings):
 
     @property
     def bind_host(self) -> str:
-        """The host on which gossip and RPC listen."""
-        return self.bind_addr.host
+        """The host on which gossip and RPC listen. All interfaces include IPv6 if the others reach this node by it."""
+        return EVERYWHERE if self.bind_addr.host == ALL_IPV4 and ":" in self.advertise_host else self.bind_addr.host
 
     @property
     def bind_port(self) -> int:
@@ -611,7 +616,7 @@ class Settings(SignInSettings, NotificationSettings):
 
     @property
     def advertise_rpc_addr(self) -> str:
-        return f"{self.advertise_host}:{self.advertise_rpc_port}"
+        return join_host_port(self.advertise_host, self.advertise_rpc_port)
 
     @property
     def lookups(self) -> list[Lookup]:

@@ -11,6 +11,7 @@ import msgspec
 
 from dkronpy.executors.contract import Failed, missing_package
 from dkronpy.executors.publisher import MAYBE, Publisher, PublisherOptions, check_addresses
+from dkronpy.net.hosts import join_host_port
 from dkronpy.tls.outgoing import reason
 
 if TYPE_CHECKING:
@@ -113,7 +114,7 @@ class Kafka(Publisher[KafkaOptions]):
                 raise complaints.last or ConnectionError(_said(error)) from None
             problem = complaints.last or error
             nodes: Any = producer.client.cluster.brokers()
-            if others := ", ".join(f"{node.host}:{node.port}" for node in nodes):
+            if others := ", ".join(join_host_port(node.host, node.port) for node in nodes):
                 problem = ConnectionError(f"it answers, but leads to {others}: {reason(problem)}")
             raise problem from None
         return producer

@@ -8,6 +8,7 @@ import socket
 from collections import deque
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
+from ipaddress import ip_address
 from typing import Any, Final, NamedTuple
 
 from dkronpy.gossip.codec.framing import (
@@ -25,6 +26,7 @@ from dkronpy.gossip.codec.msgpack import CodecError
 from dkronpy.gossip.context import Effect, RejectedError, SendPacket, StartPushPull, StreamPing, UnreachableError
 from dkronpy.gossip.serf.serf import Serf
 from dkronpy.model.units import SECOND
+from dkronpy.net.sockets import ALL_IPV4, EVERYWHERE, bound, family
 
 log = logging.getLogger(__name__)
 
@@ -67,6 +69,7 @@ class Driver:
         self._reading = asyncio.Semaphore(_STREAMS_READ)
         self._datagrams = _Datagrams(self._arrived)
         self._socket: socket.socket | None = None
+        self._other_socket: socket.socket | None = None
         self._transport: asyncio.DatagramTransport | None = None
         self._server: asyncio.Server | None = None
         self._dropped = 0
@@ -101,6 +104,8 @@ class Driver:
             self._timer.cancel()
         if self._transport is not None:
             self._transport.close()
+        if self._other_socket is not None:
+            self._other_socket.close()
         if self._server is not None:
             self._server.close()
 
@@ -184,10 +189,15 @@ class Driver:
 
     def _send(self, effect: SendPacket) -> None:
         assert self._transport is not None
+        assert self._socket is not None
         data = make_packet(effect.messages, crc=effect.crc, compress=self._serf.profile.compress, keyring=self._keyring)
         try:
-            self._transport.sendto(data, effect.to)
-        except (OSError, ValueError) as error:  # the address is invalid or of another family
+            if family(effect.to.host) == self._socket.family:
+                self._transport.sendto(data, effect.to)
+            else:
+                self._other_socket = self._other_socket or _for_other_family(self._socket)
+                self._other_socket.sendto(data, socket.MSG_DONTWAIT, effect.to)
+        except (OSError, ValueError) as error:  # the address is invalid, or this machine has no route to it
             log.debug("can't send to %s: %s", effect.to, error)
 
     def _start(self, work: Coroutine[Any, Any, None]) -> None:
@@ -341,19 +351,23 @@ class Sockets(NamedTuple):
 
 def bind(address: Address) -> Sockets:
     """Open the sockets. Port 0 picks a free port. Raises OSError."""
-    family = socket.AF_INET6 if ":" in address.host else socket.AF_INET
-    sockets = Sockets(socket.socket(family, socket.SOCK_STREAM), socket.socket(family, socket.SOCK_DGRAM))
+    stream = bound(*address)
     try:
-        sockets.stream.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        sockets.stream.bind(address)
-        sockets.datagram.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER)
-        sockets.datagram.bind((address.host, sockets.port))
+        sockets = Sockets(stream, bound(address.host, stream.getsockname()[1], socket.SOCK_DGRAM))
     except OSError:
-        sockets.close()
+        stream.close()
         raise
+    sockets.datagram.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER)
     for each in sockets:
         each.setblocking(False)
     return sockets
+
+
+def _for_other_family(own: socket.socket) -> socket.socket:
+    """Return a socket that sends to members of the other IP version, and only on loopback if `own` does. Nobody reads
+    it: answers go to the address that a message names. Raises OSError."""
+    loopback, anywhere = ("::1", EVERYWHERE) if own.family == socket.AF_INET else ("127.0.0.1", ALL_IPV4)
+    return bound(loopback if ip_address(own.getsockname()[0]).is_loopback else anywhere, 0, socket.SOCK_DGRAM)
 
 
 async def resolve(host: str, port: int) -> list[Address]:

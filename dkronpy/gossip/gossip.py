@@ -39,6 +39,7 @@ from dkronpy.gossip.serf.members import TagsError
 from dkronpy.gossip.serf.serf import Serf
 from dkronpy.model.member import Member, MemberStatus
 from dkronpy.model.units import SECOND
+from dkronpy.net.sockets import family
 from dkronpy.tasks import needed
 
 log = logging.getLogger(__name__)
@@ -138,7 +139,8 @@ class Gossip:
             self._keyring = await asyncio.to_thread(self._files.keyring, settings.key)
         try:
             address = (await resolve(*settings.bind))[0]
-            advertise = (await resolve(*settings.advertise))[0]
+            named = await resolve(*settings.advertise)
+            advertise = min(named, key=lambda each: family(each.host) != family(address.host))
             sockets = bind(address)
         except (UnreachableError, OSError) as error:
             raise GossipError(f"gossip can't listen on {settings.bind}: {error}") from error

@@ -22,6 +22,7 @@ from dkronpy.model.job import Hash, parse_job
 from dkronpy.model.moving import Counterpart, OldScheduler
 from dkronpy.model.names import Names, is_made_from, name_for
 from dkronpy.model.retention import Kept
+from dkronpy.net.hosts import join_host_port
 from dkronpy.schedule.hashing import earlier_weekday
 
 # ---- Finds dsari's data directory and database: in its merged configuration, or else where dsari looks.
@@ -93,7 +94,7 @@ def _mysql(connection: Mapping[str, Any]) -> str:
     user = quote(str(connection.get("user") or ""), safe="")
     password = quote(str(connection.get("passwd") or connection.get("password") or ""), safe="")
     name = quote(str(connection.get("db") or connection.get("database") or ""), safe="")
-    return f"mysql://{user}:{password}@{host}:{port}/{name}"
+    return f"mysql://{user}:{password}@{join_host_port(str(host), port)}/{name}"
 
 
 def _mongodb(uri: str, connection: Mapping[str, Any], database: str) -> str:
@@ -103,7 +104,7 @@ def _mongodb(uri: str, connection: Mapping[str, Any], database: str) -> str:
         host, port = options.pop("host", None) or "localhost", options.pop("port", None) or 27017
         user, password = options.pop("username", None), options.pop("password", None)
         login = f"{quote(str(user), safe='')}:{quote(str(password or ''), safe='')}@" if user else ""
-        uri = f"mongodb://{login}{host}:{port}/?{urlencode(options)}"
+        uri = f"mongodb://{login}{join_host_port(str(host), port)}/?{urlencode(options)}"
     parts = urlsplit(uri)
     query = dict(parse_qsl(parts.query))
     if parts.path.strip("/"):

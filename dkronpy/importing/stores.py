@@ -18,6 +18,7 @@ import msgspec
 from dkronpy.client.transport import Transport
 from dkronpy.client.values import NotFound, Refused
 from dkronpy.importing.dump import Dump, DumpError, from_pairs
+from dkronpy.net.hosts import split_host_port
 from dkronpy.store.contract import StoreAccess
 
 TIMEOUT: Final = 30.0
@@ -137,10 +138,13 @@ class _Pair(msgspec.Struct):
 
 def _redis(access: Access) -> Pairs:
     """Redis holds JSON with the key and the value in base64."""
-    host, _, port = access.machines[0].rpartition(":")
+    try:
+        host, port = split_host_port(access.machines[0], 6379)
+    except ValueError as error:
+        raise DumpError(f"redis: {error}") from None
     client = _package("redis", "redis").Redis(
-        host or port,
-        int(port) if host else 6379,
+        host,
+        port,
         username=access.user or None,
         password=access.password or None,
         socket_timeout=TIMEOUT,

@@ -23,6 +23,7 @@ from dkronpy.config import Settings
 from dkronpy.model.channel import MAIL_ADDRESS, Encryption, Mail
 from dkronpy.model.notification import Notification
 from dkronpy.model.units import SECOND
+from dkronpy.net.hosts import join_host_port
 from dkronpy.notify.facts import topic
 from dkronpy.notify.http import NotSent, Undeliverable, quoted
 from dkronpy.notify.message import Message, as_html, as_text, one_line
@@ -57,7 +58,7 @@ class MailServer(msgspec.Struct, frozen=True):
     login_settings: str = "mail-username and mail-password"
 
     def __str__(self) -> str:
-        return f"the mail server {one_line(self.host, 100)}:{self.port}"
+        return f"the mail server {join_host_port(one_line(self.host, 100), self.port)}"
 
     @property
     def local(self) -> bool:

@@ -20,6 +20,7 @@ from aiohttp import (
     WSServerHandshakeError,
 )
 
+from dkronpy.net.hosts import join_host_port, split_host_port
 from dkronpy.rpc.channel import ChannelError, Keys, greet, one_by_one
 from dkronpy.rpc.tls import NO_CERTIFICATE, Tls
 from dkronpy.tls.outgoing import reason
@@ -66,10 +67,14 @@ class Dialer:
         """Open a WebSocket to `path` at `host:port`, with frames of up to `longest` bytes. With `heartbeat`, send a
         ping at this interval (s), and close if it is not answered within half of that. Raises ChannelError,
         ClientError, OSError."""
+        try:
+            place = join_host_port(*split_host_port(address))  # nodes of 0.2 announce IPv6 without brackets
+        except ValueError as error:
+            raise ChannelError(str(error)) from error
 
         async def dial(scheme: str, context: ssl.SSLContext | bool) -> ClientWebSocketResponse:
             return await self._session.ws_connect(
-                f"{scheme}://{address}{path}",
+                f"{scheme}://{place}{path}",
                 ssl=context,
                 max_msg_size=longest,
                 heartbeat=heartbeat,

@@ -11,6 +11,7 @@ from contextlib import suppress
 from enum import Enum
 from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
 
+from dkronpy.net.hosts import join_host_port, split_host_port
 from dkronpy.store.contract import StoreError, Unavailable
 from dkronpy.tls.outgoing import TlsFiles, UnusableFile, client_context
 
@@ -41,12 +42,12 @@ def split_machine(machine: str, store: str, port: int) -> tuple[str, bool]:
     address = (rest if separator else scheme).rstrip("/")
     if (separator and scheme not in ("http", "https")) or not address or "/" in address:
         raise ValueError(f"{machine!r} is not an address of {store}: write host:port, or https://host:port for TLS")
-    host, colon, given = address.rpartition(":")
-    if not colon or "]" in given:  # no port, or a bare IPv6 address in brackets
-        return f"{address}:{port}", scheme == "https"
-    if not host or not given.isdigit():
-        raise ValueError(f"{machine!r} is not an address of {store}: write host:port, with IPv6 addresses in brackets")
-    return address, scheme == "https"
+    try:
+        return join_host_port(*split_host_port(address, port)), scheme == "https"
+    except ValueError:
+        raise ValueError(
+            f"{machine!r} is not an address of {store}: write host:port, with IPv6 addresses in brackets"
+        ) from None
 
 
 def tls_context(

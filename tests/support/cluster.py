@@ -17,6 +17,7 @@ from typing import Any
 
 from dkronpy.model.execution import State
 from dkronpy.model.times import parse_rfc3339, rfc3339
+from dkronpy.net.hosts import join_host_port
 from tests.support import forked
 from tests.support.etcd import Etcd
 from tests.support.machine import Machine
@@ -65,7 +66,11 @@ class ClusterNode:
 
     @property
     def gossip_addr(self) -> str:
-        return f"{self.host}:{self.gossip_port}"
+        return join_host_port(self.host, self.gossip_port)
+
+    @property
+    def http_addr(self) -> str:
+        return join_host_port(self.host, self.port)
 
     def start(self, join: Sequence[str]) -> None:
         """Start the process. It joins the nodes at these gossip addresses."""
@@ -74,7 +79,7 @@ class ClusterNode:
         command += [f"--retry-join={address}" for address in join] + (["--retry-interval=1s"] if join else [])
         command += self.options
         if self.server:
-            command += ["--server", f"--http-addr={self.host}:{self.port}"]
+            command += ["--server", f"--http-addr={self.http_addr}"]
             command += [] if self.etcd_port is None else [f"--etcd-port={self.etcd_port}"]
         if self.host != HOST:
             command += ["--allow-unencrypted", "--allow-unauthenticated"][: 1 + self.server]
@@ -132,13 +137,13 @@ class ClusterNode:
 
     def _ask(self, method: str, path: str, body: object = None, timeout: float = 30) -> tuple[Any, Mapping[str, str]]:
         data = None if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(f"http://{self.host}:{self.port}{path}", data, method=method)
+        request = urllib.request.Request(f"http://{self.http_addr}{path}", data, method=method)
         with urllib.request.urlopen(request, timeout=timeout) as answer:
             return json.loads(answer.read() or b"null"), answer.headers
 
     def dkron(self, *words: str, code: int = 0) -> str:
         """Run a command against this node, and return all that it prints."""
-        ended = forked.run(["dkronpy", *words, f"--api=http://{self.host}:{self.port}"], {})
+        ended = forked.run(["dkronpy", *words, f"--api=http://{self.http_addr}"], {})
         assert ended.returncode == code, ended.stdout + ended.stderr
         return ended.stdout + ended.stderr
 

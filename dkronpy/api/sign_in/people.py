@@ -123,7 +123,7 @@ def is_trusted(request: web.Request, settings: Settings) -> bool:
 
 def address_of(request: web.Request, settings: Settings) -> str:
     """Return the address of whoever sent a request. A trusted proxy names it at the end of X-Forwarded-For."""
-    address = request.remote or ""
+    address = str(sender(request) or "")
     if is_trusted(request, settings):
         forwarded = request.headers.getall("X-Forwarded-For", ())
         try:

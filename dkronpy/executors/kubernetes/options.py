@@ -10,6 +10,7 @@ from typing import Annotated, Any, Final, NamedTuple, cast
 from dkronpy.executors.contract import ExecutorOptions
 from dkronpy.files.documents import parse_one
 from dkronpy.model.environment import secrets_in
+from dkronpy.net.hosts import join_host_port
 from dkronpy.plugins.options import Command, Duration, Size
 
 # ---- The service account of the agent's pod, with which Kubernetes lets it use the API server.
@@ -30,7 +31,7 @@ class Account:
                 "the agent's pod has no token of a service account: set automountServiceAccountToken to true"
             )
         port = environment.get("KUBERNETES_SERVICE_PORT") or "443"
-        self.url = f"https://{f'[{host}]' if ':' in host else host}:{port}"
+        self.url = f"https://{join_host_port(host, port)}"
         self.authority = FOLDER / "ca.crt"
 
     @property

@@ -9,6 +9,7 @@ from typing import ClassVar, Final, NamedTuple, TypeAlias
 
 from dkronpy.gossip.codec.msgpack import CodecError
 from dkronpy.gossip.codec.records import I64, U8, U16, U32, Record, decode, encode
+from dkronpy.net.hosts import join_host_port
 
 
 class MessageType(IntEnum):
@@ -55,7 +56,7 @@ class Address(NamedTuple):
     port: int
 
     def __str__(self) -> str:
-        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+        return join_host_port(self.host, self.port)
 
 
 @lru_cache(4096)

@@ -15,6 +15,7 @@ from multidict import CIMultiDict
 from dkronpy.config import Settings
 from dkronpy.model.channel import Channel, Webhook
 from dkronpy.model.fields import SpecError
+from dkronpy.net.hosts import join_host_port
 from dkronpy.notify.http import NotSent, send
 from dkronpy.notify.kinds import Courier, Letter
 from dkronpy.notify.message import harmless
@@ -80,7 +81,7 @@ class WebhookCourier(Courier):
         hook = channel.webhook
         assert hook is not None
         parts, headers, values = urlsplit(hook.url), _headers(hook), letter.as_json()
-        where = f"the web hook at {parts.hostname}{f':{parts.port}' if parts.port else ''}"
+        where = f"the web hook at {join_host_port(parts.hostname or '', parts.port)}"
         headers["Idempotency-Key"] = letter.id
         try:
             body = render(hook.body, values, headers["Content-Type"]) if hook.body else _everything(values)

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 from urllib.parse import urlsplit
 
 from dkronpy.config import Address, Profile, Settings
-from dkronpy.config.addresses import family
+from dkronpy.net.sockets import bound
 from dkronpy.replication.etcd import certificates
 from dkronpy.replication.etcd.process import EtcdProcess, EtcdProgram, find_program
 from dkronpy.replication.files import SOCKET, DataDirectory, Membership, ReplicationError, Seat
@@ -73,7 +73,7 @@ class LocalEtcd:
         if not self.process.running:
             address = await self._listening()
             try:
-                socket.create_server((address.host, address.port), family=family(address.host)).close()
+                bound(address.host, address.port).close()
             except OSError as error:
                 raise ReplicationError(
                     f"etcd can't listen on {address}: {error.strerror}; choose another port with --etcd-port"

@@ -15,6 +15,7 @@ import msgspec
 
 from dkronpy.model.execution import Execution
 from dkronpy.model.units import SECOND
+from dkronpy.net.hosts import join_host_port
 from dkronpy.notify.http import NotSent
 from dkronpy.reports.processors.result import Result
 
@@ -34,7 +35,7 @@ async def send_to_fluent(result: Result, environ: Mapping[str, str] = os.environ
     host, port = environ.get("FLUENTBIT_HOST", ""), environ.get("FLUENTBIT_PORT", "") or str(PORT)
     if not host or not port.isdecimal():
         raise NotSent("set FLUENTBIT_HOST and FLUENTBIT_PORT in the environment of every server")
-    where = f"Fluentd at {host}:{port}, which FLUENTBIT_HOST and FLUENTBIT_PORT name,"
+    where = f"Fluentd at {join_host_port(host, port)}, which FLUENTBIT_HOST and FLUENTBIT_PORT name,"
     try:
         async with asyncio.timeout(TIMEOUT):
             reader, writer = await asyncio.open_connection(host, int(port))

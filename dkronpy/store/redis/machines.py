@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 from redis.asyncio.connection import Connection, SSLConnection
 from redis.exceptions import AuthenticationError, BusyLoadingError, RedisError, ResponseError
 
+from dkronpy.net.hosts import join_host_port, split_host_port
 from dkronpy.store.connections import Failover, Failure, connect_timeout, failing, split_machine, tls_context
 from dkronpy.store.contract import OutcomeUnknown, StoreError, Unavailable
 from dkronpy.store.redis.data import COMMIT, PAGE, STATE
@@ -60,7 +61,7 @@ class Machine:
     master: str = ""
 
     def __str__(self) -> str:
-        return f"{self.host}:{self.port}"
+        return join_host_port(self.host, self.port)
 
 
 class Wire:
@@ -395,8 +396,7 @@ def machine_at(text: str) -> Machine:
             f"{text!r} is not an address of redis: add the master's name, as in {text.rstrip('/')}/mymaster"
         )
     machine, _ = split_machine(address, "redis", SENTINEL_PORT if sentinel else PORT)
-    host, _, port = machine.rpartition(":")
-    return Machine(host.strip("[]"), int(port), scheme == "rediss", master)
+    return Machine(*split_host_port(machine), scheme == "rediss", master)
 
 
 def _login(user: str, password: str) -> Mapping[str, Any]:

@@ -22,6 +22,7 @@ from kazoo.protocol import serialization as zk
 from kazoo.protocol.states import KazooState
 from kazoo.retry import KazooRetry
 
+from dkronpy.net.hosts import join_host_port
 from dkronpy.store.contract import StoreFull, Unavailable
 from dkronpy.store.zookeeper.tree import ROOT
 
@@ -261,8 +262,7 @@ class _Network(SequentialThreadingHandler):
 
     def create_connection(self, *, address: tuple[str, int], hostname: str, **_: object) -> socket.socket:
         """kazoo's thread calls this. `address` is the resolved address of `hostname`."""
-        name = f"[{hostname}]" if ":" in hostname else hostname
-        name = f"{name}:{address[1]}"
+        name = join_host_port(hostname, address[1])
         try:
             connected = socket.create_connection(address, self._seconds)
             if self._tls is not None:

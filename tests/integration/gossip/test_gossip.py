@@ -83,6 +83,25 @@ async def test_nodes_talk_over_ipv6(tmp_path: Path) -> None:
         assert sorted(result.acks) == ["n1", "n2"]
 
 
+@LOOPS
+def test_datagrams_pass_between_ipv4_and_ipv6(tmp_path: Path, loop: Callable[[], Any]) -> None:
+    async def talk() -> None:
+        async with (
+            our_node(tmp_path, "four", profile=FAST) as four,
+            our_node(tmp_path, "six", address=Address("::1", 0), profile=FAST) as six,
+        ):
+            assert await four.gossip.join([six.address]) == 1
+            await settled([four, six], {"four", "six"})
+
+            async def both_answer() -> bool:
+                return len((await four.gossip.query("_serf_ping", ack=True)).acks) == 2
+
+            await eventually(both_answer, "no datagram came back", 10)
+
+    with asyncio.Runner(loop_factory=loop) as runner:
+        runner.run(talk())
+
+
 @pytest.mark.parametrize(
     ("changes", "wrong"),
     [

@@ -61,7 +61,7 @@ def test_job_list_imports_only_what_it_needs(server: FakeServer) -> None:
         "dkronpy.cli.streams",
         *(f"dkronpy.cli.{name}" for name in ("tools", "jobs", "job_details", "schedules")),
         *(f"dkronpy.client.{name}" for name in ("api", "connection", "encoding", "transport", "values")),
-        "dkronpy.model.units",
+        *("dkronpy.model.units", "dkronpy.net", "dkronpy.net.hosts"),
     }
     heavy = {"aiohttp", "asyncio", "email", "msgspec", "pydantic", "ssl", "subprocess", "yaml"}
     if sys.version_info < (3, 14):  # argparse needs it since then

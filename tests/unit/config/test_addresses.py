@@ -6,7 +6,7 @@ import socket
 
 import pytest
 
-from dkronpy.config import addresses
+from dkronpy.config import addresses, load
 from dkronpy.config.addresses import Address, default_interface, interface_addresses, parse_address, reachable_ip
 
 
@@ -89,7 +89,9 @@ def test_reach(host, loopback, unspecified):
 def machine(monkeypatch):
     """Fake a machine with these interfaces; the default route uses `wan`."""
 
-    def make(**interfaces):
+    def make(ipv6=(), **interfaces):
+        monkeypatch.setattr(addresses, "ipv6_addresses", lambda: dict(ipv6))
+        monkeypatch.setattr(addresses, "ipv6_interface", lambda: "wan")
         monkeypatch.setattr(addresses, "interface_addresses", lambda: interfaces)
         monkeypatch.setattr(addresses, "default_interface", lambda: "wan")
 
@@ -106,6 +108,46 @@ def test_templates(machine):
     assert reachable_ip() == "10.0.0.7"
 
 
+def test_templates_on_a_machine_without_ipv4(machine):
+    machine({"vpn": "fd00::9", "wan": "fd00::7", "up": "2a00::1"}, lo="127.0.0.1")
+    assert parse_address("{{ GetPrivateIP }}:1", 5) == Address("fd00::7", 1)
+    assert parse_address("{{ GetPublicIP }}", 5) == Address("2a00::1", 5)
+    assert parse_address('{{ GetInterfaceIP "vpn" }}:1', 5) == Address("fd00::9", 1)
+
+
+@pytest.mark.parametrize(
+    ("interfaces", "bind", "listens", "advertised"),
+    [
+        ({"ipv6": {"wan": "fd00::7"}}, "0.0.0.0", "::", "[fd00::7]:6868"),
+        ({"ipv6": {"wan": "fd00::7"}, "wan": "10.0.0.7"}, "0.0.0.0", "0.0.0.0", "10.0.0.7:6868"),
+        ({"ipv6": {"wan": "2a00::1"}, "docker": "172.17.0.1"}, "[::]", "::", "[2a00::1]:6868"),
+        ({"wan": "10.0.0.7"}, "[::]", "::", "10.0.0.7:6868"),
+    ],
+)
+def test_a_node_on_all_interfaces_listens_where_it_advertises(machine, interfaces, bind, listens, advertised):
+    machine(lo="127.0.0.1", **interfaces)
+    settings = load([f"--bind-addr={bind}", f"--http-addr={bind}", "--allow-unencrypted"], {}, search=[]).settings
+    assert (settings.bind_host, settings.http_host, settings.advertise_rpc_addr) == (listens, listens, advertised)
+
+
+def test_the_kernel_s_tables_of_ipv6(tmp_path):
+    table, zero = tmp_path / "table", "0" * 32
+    assert (addresses.ipv6_addresses(table), addresses.ipv6_interface(table)) == ({}, None)
+    table.write_text(
+        "00000000000000000000000000000001 01 80 10 80 lo\n"
+        "fd000000000000000000000000000005 02 40 00 80 eth0\n"
+        "fd00000000000000000000000000beef 02 40 00 01 eth0\n"
+        "fe800000000000000000000000000005 02 40 20 80 eth0\n"
+    )
+    assert addresses.ipv6_addresses(table) == {"eth0": "fd00::5"}
+    table.write_text(
+        f"fd00{zero[4:]} 40 {zero} 00 {zero} 00000100 00000001 00000000 00000001 eth0\n"
+        f"{zero} 00 {zero} 00 {zero} 00000400 00000001 00000000 00000003 eth1\n"
+        f"{zero} 00 {zero} 00 {zero} ffffffff 00000001 00000000 00200200 lo\n"
+    )
+    assert addresses.ipv6_interface(table) == "eth1"
+
+
 def test_private_includes_shared_space_but_not_link_local(machine):
     machine(lo="127.0.0.1", link="169.254.1.1", wan="100.64.0.9")
     assert parse_address("{{ GetPrivateIP }}", 5).host == "100.64.0.9"
@@ -114,9 +156,9 @@ def test_private_includes_shared_space_but_not_link_local(machine):
 def test_templates_without_a_match(machine):
     machine(lo="127.0.0.1")
     for function in ("GetPrivateIP", "GetPublicIP"):
-        with pytest.raises(ValueError, match=r"this machine has no such IPv4 address: write the address instead"):
+        with pytest.raises(ValueError, match=r"this machine has no such address: write the address instead"):
             parse_address(f"{{{{ {function} }}}}", 5)
-    with pytest.raises(ValueError, match=r'no interface "eth7" with an IPv4 address; these have one: lo'):
+    with pytest.raises(ValueError, match=r'no interface "eth7" with an IP address; these have one: lo'):
         parse_address('{{ GetInterfaceIP "eth7" }}', 5)
     assert reachable_ip() is None
 

@@ -1,0 +1,1 @@
+"""What all connections have in common: addresses of both IP versions, listening, and proxies."""
