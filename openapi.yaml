@@ -4871,6 +4871,7 @@ components:
         tlsCertificateFile: {type: string, x-type: text, description: A PEM file with the client certificate.}
         tlsCertificateKeyFile: {type: string, x-type: text, description: A PEM file with its key.}
         tlsRootCAsFile: {type: string, x-type: text, description: A PEM file with the CAs to trust instead of the system's.}
+        noProxy: {type: string, x-type: boolean, description: 'Connects directly, even if the agent''s environment names a proxy.'}
     KafkaOptions:
       type: object
       description: Sends a message to a topic of Kafka.

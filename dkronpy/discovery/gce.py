@@ -17,6 +17,7 @@ from jwt import PyJWTError
 
 from dkronpy.discovery.providers import DiscoveryError, Endpoint, Lookup
 from dkronpy.discovery.rest import fetch
+from dkronpy.net.proxies import by_proxy
 from dkronpy.tls.outgoing import https_context
 
 API: Final = "https://compute.googleapis.com/compute/v1"
@@ -73,9 +74,11 @@ async def _sign_in(lookup: Lookup) -> tuple[str, str]:
         key = _key(lookup)
         async with (
             aiohttp.ClientSession() as direct,
-            aiohttp.ClientSession(trust_env=True, connector=aiohttp.TCPConnector(ssl=https_context())) as by_proxy,
+            aiohttp.ClientSession(
+                middlewares=(by_proxy,), connector=aiohttp.TCPConnector(ssl=https_context())
+            ) as outside,
         ):
-            account = Token(key, by_proxy, [_SCOPE])
+            account = Token(key, outside, [_SCOPE])
             if account.token_type is Type.GCE_METADATA:
                 account = Token(None, direct, [_SCOPE])
             token = (await account.refresh(timeout=10)).value

@@ -10,6 +10,7 @@ import msgspec
 
 from dkronpy import __version__
 from dkronpy.discovery.providers import DiscoveryError
+from dkronpy.net.proxies import by_proxy
 from dkronpy.tls.outgoing import https_context
 
 Shape = TypeVar("Shape")
@@ -34,7 +35,9 @@ async def fetch(
     place = url.partition("?")[0]
     try:
         async with (
-            aiohttp.ClientSession(trust_env=not direct, connector=aiohttp.TCPConnector(ssl=https_context())) as session,
+            aiohttp.ClientSession(
+                middlewares=() if direct else (by_proxy,), connector=aiohttp.TCPConnector(ssl=https_context())
+            ) as session,
             session.request("GET" if form is None else "POST", url, params=params, headers=sent, data=form) as response,
         ):
             if not response.ok:  # its body has the id of the request, and would be logged at each attempt

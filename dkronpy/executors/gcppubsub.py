@@ -16,8 +16,9 @@ import msgspec
 from dkronpy.executors.contract import ExecutorOptions, Failed, missing_package
 from dkronpy.executors.publisher import Request
 from dkronpy.model.environment import secrets_in
+from dkronpy.net.proxies import by_proxy
 from dkronpy.plugins.options import Duration
-from dkronpy.runner.http import unconnected
+from dkronpy.runner.http_progress import unconnected
 from dkronpy.tls.outgoing import https_context
 
 if TYPE_CHECKING:
@@ -127,7 +128,7 @@ class GcpPubSub(Request[PubSubOptions]):
         topic = PublisherClient.topic_path(quote(options.project, safe=":"), quote(options.topic, safe=""))
         direct = bool(os.environ.get("PUBSUB_EMULATOR_HOST"))
         connector = aiohttp.TCPConnector(ssl=https_context())
-        async with aiohttp.ClientSession(connector=connector, trust_env=not direct) as session:  # by the agent's proxy
+        async with aiohttp.ClientSession(connector=connector, middlewares=() if direct else (by_proxy,)) as session:
             client = PublisherClient(session=session, token=cast("Any", Credentials(options.credentials, session)))
             pause = 0.1
             while not await self._published(client, topic, message):

@@ -48,6 +48,8 @@ class HttpConfig(msgspec.Struct, frozen=True, gc=False):
     key: str
     authorities: str
     """`certificate`, `key` and `authorities` are paths of PEM files. Empty: no client certificate; the system's CAs."""
+    direct: bool
+    """Whether to do without the proxy of the node's environment."""
 
 
 def parse_http(config: Mapping[str, str]) -> HttpConfig:
@@ -68,6 +70,7 @@ def parse_http(config: Mapping[str, str]) -> HttpConfig:
         certificate=reader.read("tlsCertificateFile", text_without_nul, ""),
         key=reader.read("tlsCertificateKeyFile", text_without_nul, ""),
         authorities=reader.read("tlsRootCAsFile", text_without_nul, ""),
+        direct=reader.read("noProxy", boolean, False),
     )
     if parsed.key and not parsed.certificate:
         reader.complain("tlsCertificateFile", "is empty, but tlsCertificateKeyFile is not: write both or none")
@@ -136,5 +139,6 @@ HTTP: Final = Description(
         Option("tlsCertificateFile", description="A PEM file with the client certificate."),
         Option("tlsCertificateKeyFile", description="A PEM file with its key."),
         Option("tlsRootCAsFile", description="A PEM file with the CAs to trust instead of the system's."),
+        Option("noProxy", OptionType.BOOLEAN, "Connects directly, even if the agent's environment names a proxy."),
     ),
 )

@@ -13,6 +13,7 @@ import aiohttp
 import msgspec
 
 from dkronpy import __version__
+from dkronpy.net.proxies import PROXY_ERRORS, by_proxy, proxy_problem
 from dkronpy.notify.message import one_line
 from dkronpy.tls.outgoing import https_context
 
@@ -86,7 +87,7 @@ async def send(
         headers=_AGENT,
         timeout=timeout,
         cookie_jar=aiohttp.DummyCookieJar(),
-        trust_env=True,
+        middlewares=(by_proxy,),
         connector=aiohttp.TCPConnector(ssl=https_context()),
     )
     try:
@@ -106,6 +107,8 @@ async def send(
                 answer += more
     except TimeoutError:
         raise Unreachable(f"{where} does not answer") from None
+    except PROXY_ERRORS as error:
+        raise Unreachable(f"{where} can't be reached: {proxy_problem(error)}") from None
     except aiohttp.ClientConnectorCertificateError:
         raise NotSent(f"{where} has a certificate that is not valid here") from None
     except aiohttp.ClientConnectorSSLError:

@@ -4,27 +4,32 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import os
+import math
+import re
 import signal
 import ssl
-from collections.abc import Callable
+from collections.abc import Callable, Generator
+from contextlib import contextmanager
 from functools import lru_cache
-from pathlib import Path
 from types import FrameType, SimpleNamespace
 from typing import Final, NamedTuple
 
 import aiohttp
-from yarl import URL
+from aiohttp.http import HttpProcessingError
 
+from dkronpy.files.text import Version, version_of
 from dkronpy.model.execution import State
 from dkronpy.model.go_pattern import Pattern
 from dkronpy.model.http import HttpConfig
 from dkronpy.model.units import format_duration
-from dkronpy.tls.outgoing import default_context, https_context
+from dkronpy.net.proxies import by_proxy
+from dkronpy.runner.http_progress import LONGEST_HEADER, Progress, noted_socket, unconnected
+from dkronpy.tls.outgoing import TlsFiles, client_context, https_context
 
 log = logging.getLogger(__name__)
 
 _SEARCHED: Final = 4 << 20  # bytes of the body that `expectBody` is matched against
+_LONGEST_URL: Final = 120  # characters
 _MATCH_TIMEOUT: Final = 0.5  # seconds
 
 
@@ -49,33 +54,47 @@ class HttpClient:
 
         `expectBody` is matched against the first 4 MiB of the body.
         """
-        body, sent = bytearray(), asyncio.Event()
+        progress, limit = Progress(), asyncio.timeout(config.timeout / 1e9 or None)
+        waiting: list[str] = []
+        # This is called before the limit has its effect, which closes the connection.
+        look = asyncio.get_running_loop().call_at(limit.when() or math.inf, lambda: waiting.extend(progress.waiting()))
         try:
-            async with self._open().request(
-                config.method,
-                config.url,
-                headers=config.headers,
-                data=config.body.encode() or None,
-                timeout=aiohttp.ClientTimeout(total=config.timeout / 1e9 or None),
-                ssl=_tls(config),
-                trace_request_ctx={"sent": sent},
-            ) as response:
-                if config.debug:
-                    headers = dict(response.headers)
-                    log.info("%s %s answered %d: %s", config.method, config.url, response.status, headers)
+            async with limit:
+                status, body = await self._exchange(config, progress, write)
+        except (aiohttp.ClientError, HttpProcessingError, OSError, ValueError) as error:
+            if limit.expired():
+                phase, unreached = waiting
+                text = f"no complete response within {format_duration(config.timeout)}: {phase}"
+                return Outcome(State.TIMED_OUT, text, text, unreached)
+            text = f"{config.method} {_shown(config.url)}: {progress.failure(error)}"
+            return Outcome(State.FAILED, text, text, unconnected(error))
+        finally:
+            look.cancel()
+        problem = _problem(config, progress.or_proxy("the server"), status, body)
+        return Outcome(State.FAILED if problem else State.SUCCESS, problem)
+
+    async def _exchange(
+        self, config: HttpConfig, progress: Progress, write: Callable[[bytes], None]
+    ) -> tuple[int, bytearray]:
+        """Return the status, and as much of the body as `expectBody` needs."""
+        body = bytearray()
+        async with self._open().request(
+            config.method,
+            config.url,
+            headers=config.headers,
+            data=config.body.encode() or None,
+            ssl=_tls(config),
+            middlewares=(progress.follow,) if config.direct else (by_proxy, progress.follow),
+            trace_request_ctx={"progress": progress},
+        ) as response:
+            if config.debug:
+                log.info("%s %s answered %d: %s", config.method, config.url, response.status, dict(response.headers))
+            with _ending_with_connection(response):
                 async for chunk in response.content.iter_any():
                     write(chunk)
                     if config.pattern is not None and len(body) < _SEARCHED:
                         body += chunk
-        except TimeoutError:
-            error = f"no complete response within {format_duration(config.timeout)}"
-            return Outcome(State.TIMED_OUT, error, error, "" if sent.is_set() else _unanswered(config.url))
-        except (aiohttp.ClientError, OSError, ValueError) as error:
-            request, detail = f"{config.method} {config.url}: ", str(error) or type(error).__name__
-            unreached = unconnected(error)
-            return Outcome(State.FAILED, request + detail, request + (unreached or detail), unreached)
-        problem = _problem(config, response.status, body)
-        return Outcome(State.FAILED if problem else State.SUCCESS, problem)
+        return response.status, body
 
     async def close(self) -> None:
         if self._session is not None:
@@ -86,35 +105,52 @@ class HttpClient:
             trace = aiohttp.TraceConfig()
             trace.on_request_headers_sent.append(_note_sent)
             self._session = aiohttp.ClientSession(
-                connector=aiohttp.TCPConnector(limit=0), cookie_jar=aiohttp.DummyCookieJar(), trace_configs=[trace]
+                connector=aiohttp.TCPConnector(limit=0, socket_factory=noted_socket),
+                cookie_jar=aiohttp.DummyCookieJar(),
+                timeout=aiohttp.ClientTimeout(),
+                max_line_size=LONGEST_HEADER,
+                max_field_size=LONGEST_HEADER,
+                trace_configs=[trace],
             )
         return self._session
 
 
 async def _note_sent(_session: aiohttp.ClientSession, context: SimpleNamespace, _headers: object) -> None:
-    context.trace_request_ctx["sent"].set()
+    context.trace_request_ctx["progress"].sent = True
 
 
-def _unanswered(url: str) -> str:
-    """Describe a connection that did not come about in time."""
-    address = URL(url)
-    return f"no connection to {address.host_subcomponent}:{address.port}: Connection timed out"
+@contextmanager
+def _ending_with_connection(response: aiohttp.ClientResponse) -> Generator[None]:
+    """After an invalid chunk, aiohttp closes the connection, but would let the body's reader wait for ever."""
+    protocol = response.connection and response.connection.protocol
+    if protocol is None or (closed := protocol.closed) is None:
+        yield
+        return
+
+    def pass_on(_: object) -> None:
+        if isinstance(error := protocol.exception(), HttpProcessingError) and not response.content.is_eof():
+            response.content.set_exception(error)
+
+    closed.remove_done_callback(asyncio.Future.exception)  # once for a connection, which may serve many requests
+    closed.add_done_callback(asyncio.Future.exception)  # or asyncio logs it
+    closed.add_done_callback(pass_on)
+    try:
+        yield
+    finally:
+        closed.remove_done_callback(pass_on)
 
 
-def unconnected(error: Exception) -> str:
-    """Describe a failure to connect in the usual words. Returns an empty string for other errors."""
-    if not isinstance(error, aiohttp.ClientConnectorError) or isinstance(error, aiohttp.ClientSSLError):
-        return ""
-    number = error.os_error.errno or 0
-    reason = os.strerror(number) if number > 0 else error.os_error.strerror  # negative: the name can't be resolved
-    return f"no connection to {error.host}:{error.port}: {reason}"
+def _shown(url: str) -> str:
+    """Return the URL without its login, and short enough to leave room for the reason in an error."""
+    shown = re.sub(r"//[^/?#]*@", "//", url, count=1)
+    return shown if len(shown) <= _LONGEST_URL else f"{shown[:_LONGEST_URL]}…"
 
 
-def _problem(config: HttpConfig, status: int, body: bytearray) -> str:
+def _problem(config: HttpConfig, sender: str, status: int, body: bytearray) -> str:
     """Explain why the response isn't the expected one. Returns an empty string if it is."""
     if not (status in config.codes if config.codes else 200 <= status <= 299):
         wanted = ", ".join(map(str, config.codes)) or "2xx"
-        return f"the server answered {status}, expected {wanted}"
+        return f"{sender} answered {status}, expected {wanted}"
     if config.pattern is not None:
         matches = _search(config.pattern, body.decode(errors="replace"))
         if matches is None:
@@ -145,24 +181,22 @@ def _search(pattern: Pattern, text: str) -> bool | None:
 def _tls(config: HttpConfig) -> ssl.SSLContext:
     """Return how to verify the server's certificate and which client certificate to use.
 
-    Raises: OSError, ssl.SSLError.
+    Raises UnusableFile.
     """
     paths = (config.certificate, config.key, config.authorities)
     if config.verify and not any(paths):
         return https_context()
-    changed = tuple(Path(path).stat().st_mtime_ns if path else 0 for path in paths)
+    changed = tuple(version_of(path) if path else None for path in paths)
     return _tls_context(config.verify, *paths, changed)
 
 
 @lru_cache(maxsize=64)
 def _tls_context(
-    verify: bool, certificate: str, key: str, authorities: str, _changed: tuple[int, ...]
+    verify: bool, certificate: str, key: str, authorities: str, _changed: tuple[Version, ...]
 ) -> ssl.SSLContext:
     """Return the same context for the same files, because aiohttp pools connections by context."""
-    context = default_context(authorities or None)
+    context = client_context("the server", TlsFiles(authorities or None, certificate or None, key or None))
     if not verify:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
-    if certificate:
-        context.load_cert_chain(certificate, key or None)
     return context

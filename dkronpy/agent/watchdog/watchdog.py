@@ -44,6 +44,7 @@ from dkronpy.model.member import Member
 from dkronpy.model.notification import node_of_alarm
 from dkronpy.model.records import Cursor
 from dkronpy.model.units import SECOND
+from dkronpy.net.proxies import PROXY_ERRORS, by_proxy, proxy_problem
 from dkronpy.planning.backlog import is_decided
 from dkronpy.planning.exclusions import Exclusions, among, early_fires
 from dkronpy.planning.fires import next_fire, readable_schedule
@@ -70,7 +71,9 @@ async def call_monitor(url: str, schedules: Callable[[], bool]) -> None:
     host = urlsplit(url).hostname
     failing = False
     async with ClientSession(
-        timeout=ClientTimeout(total=HEARTBEAT_TIMEOUT), headers={"User-Agent": f"dkron/{__version__}"}
+        timeout=ClientTimeout(total=HEARTBEAT_TIMEOUT),
+        headers={"User-Agent": f"dkron/{__version__}"},
+        middlewares=(by_proxy,),
     ) as session:
         while True:
             if not schedules():
@@ -93,6 +96,8 @@ async def _call(session: ClientSession, url: str) -> str | None:
             return None if answer.status < 400 else f"it answers with status {answer.status}"
     except TimeoutError:
         return f"it does not answer within {HEARTBEAT_TIMEOUT:.0f} s"
+    except PROXY_ERRORS as error:
+        return proxy_problem(error)
     except OSError as error:
         return str(error)  # names at most the host
     except ClientError as error:

@@ -22,6 +22,7 @@ from joserfc.jwt import ClaimsOption, JWTClaimsRegistry
 from dkronpy import __version__
 from dkronpy.config import Settings
 from dkronpy.model.units import SECOND
+from dkronpy.net.proxies import by_proxy, proxy_problem
 from dkronpy.tls.outgoing import default_context
 
 # ---- Requests to the identity provider.
@@ -69,7 +70,7 @@ async def call(
                 headers=_AGENT,
                 timeout=aiohttp.ClientTimeout(total=TIMEOUT),
                 cookie_jar=aiohttp.DummyCookieJar(),
-                trust_env=True,
+                middlewares=(by_proxy,),
             ) as session,
             session.request(
                 "GET" if form is None else "POST", url, data=form, headers=headers, ssl=tls, allow_redirects=False
@@ -83,7 +84,7 @@ async def call(
     except aiohttp.ClientConnectorCertificateError:
         raise ProviderDown(f"{where} has a certificate that is not valid here: set oidc-ca-file") from None
     except (aiohttp.ClientError, OSError) as error:
-        reason = getattr(error, "strerror", None) or type(error).__name__
+        reason = proxy_problem(error) or getattr(error, "strerror", None) or type(error).__name__
         raise ProviderDown(f"{where} can't be reached ({reason}): try again later") from None
     if response.status >= 500:
         raise ProviderDown(f"{where} answered {response.status}: try again later")

@@ -60,7 +60,8 @@ async def test_a_request_that_times_out_has_a_cause_only_without_a_connection(ag
         config = {"executor": "http", "method": "GET", "url": f"http://127.0.0.1:{port}/", "timeout": "1s"}
         connected, unconnected = await agent.run(**config), await agent.run(**config)
     assert (connected.state, connected.cause) == (State.TIMED_OUT, "")
-    assert (unconnected.state, unconnected.error) == (State.TIMED_OUT, connected.error)
+    assert unconnected.state is State.TIMED_OUT
+    assert unconnected.error == f"no complete response within 1s: 127.0.0.1:{port} did not take the connection"
     assert unconnected.cause == f"port {port} on {unconnected.key[3]} can't be reached"
 
 

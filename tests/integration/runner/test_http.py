@@ -143,8 +143,8 @@ async def test_the_body_is_the_output(agent: Agent, url: str):
 
 async def test_a_request_that_times_out_keeps_the_partial_body(agent: Agent, url: str):
     ended = await request(agent, url + "/slow", timeout="2s")
-    assert (ended.state, ended.tail) == (State.TIMED_OUT, b"begun\ndkron: no complete response within 2s\n")
-    assert "within 2s" in ended.error
+    assert (ended.state, ended.tail) == (State.TIMED_OUT, f"begun\ndkron: {ended.error}\n".encode())
+    assert ended.error.startswith("no complete response within 2s: ")
 
 
 async def test_an_http_execution_can_be_killed(agent: Agent, url: str):

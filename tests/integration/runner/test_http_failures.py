@@ -1,0 +1,187 @@
+"""Every failure of an `http` job says what happened."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import socket
+import ssl
+import threading
+from pathlib import Path
+
+import pytest
+
+from dkronpy.model.execution import State
+from dkronpy.model.http import parse_http
+from dkronpy.runner.http import HttpClient, Outcome
+from tests.support.certificates import equip, make_certificates
+from tests.support.processes import free_port
+from tests.support.raw_server import OK, Then, raw_server, reset, stall
+
+HEAD = b"HTTP/1.1 200 OK\r\n"
+CHUNKED = HEAD + b"Transfer-Encoding: chunked\r\n\r\n"
+
+
+async def get(url: str, **config: str) -> Outcome:
+    client = HttpClient()
+    try:
+        return await client.run(parse_http({"method": "GET", "url": url, **config}), lambda _: None)
+    finally:
+        await client.close()
+
+
+async def failure(url: str, **config: str) -> str:
+    """Return what the error says after the request."""
+    outcome = await get(url, **config)
+    assert (outcome.state, outcome.note) == (State.FAILED, outcome.error)
+    request, _, reason = outcome.error.partition(": ")
+    assert request == f"GET {url}"
+    return reason
+
+
+def redirect(location: str) -> bytes:
+    return f"HTTP/1.1 302 Found\r\nLocation: {location}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n".encode()
+
+
+@pytest.mark.parametrize(
+    ("answer", "then", "reason"),
+    [
+        (b"", None, "{} closed the connection without an answer"),
+        (b"", reset, "the connection to {} broke before an answer: Connection reset by peer"),
+        (HEAD + b"Content-Le", None, "{} closed the connection in the middle of the headers"),
+        (HEAD + b"Content-Length: 10\r\n\r\nabc", None, "the body from {} breaks off after 3 of 10 bytes"),
+        (CHUNKED + b"3\r\nabc\r\n", None, "the body from {} breaks off after 3 bytes"),
+        (CHUNKED + b"xyz\r\n", stall, "the answer of {} is not valid HTTP: Invalid character in chunk size"),
+        (
+            HEAD + b"Content-Encoding: gzip\r\nContent-Length: 5\r\n\r\nplain",
+            None,
+            "the body from {} can't be decompressed as its Content-Encoding says",
+        ),
+        (b"SSH-2.0-OpenSSH_9.2\r\n", None, "{} does not answer in HTTP: check the port, and whether it needs https://"),
+        (HEAD + b"No colon\r\n\r\n", None, "the answer of {} is not valid HTTP: Invalid header token"),
+        (HEAD + b"X: " + b"x" * 100_000 + b"\r\n\r\n", None, "the answer of {} has a header of more than 65536 bytes"),
+        (HEAD + b"X: x\r\n" * 1000 + b"\r\n", None, "the answer of {} is not valid HTTP: Too many headers received"),
+        (redirect("/"), None, "gave up after 10 redirects, the last one by {}: they may form a loop"),
+        (redirect("ftp://files/"), None, "{} redirects to 'ftp://files/', which is not a URL of HTTP"),
+        (redirect("http://[/"), None, "{} redirects to 'http://[/', which is not a URL of HTTP"),
+    ],
+    ids=lambda value: value[:40] if isinstance(value, str) else "",
+)
+async def test_a_broken_answer(answer: bytes, then: Then | None, reason: str):
+    async with raw_server(answer, then) as server:
+        assert await failure(f"http://{server.address}/") == reason.format(server.address)
+
+
+async def test_a_chunk_that_breaks_later():
+    begun = asyncio.Event()
+
+    async def break_off(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        await begun.wait()
+        writer.write(b"xyz\r\n")
+        await stall(reader, writer)
+
+    client = HttpClient()
+    async with raw_server(CHUNKED + b"3\r\nabc\r\n", break_off) as server:
+        config = parse_http({"method": "GET", "url": f"http://{server.address}/", "timeout": "10s"})
+        outcome = await client.run(config, lambda _: begun.set())
+        await client.close()
+    assert outcome.error.endswith("is not valid HTTP: Invalid character in chunk size")
+
+
+async def test_a_long_header_is_no_failure():
+    async with raw_server(OK.replace(b"\r\n", b"\r\nContent-Security-Policy: " + b"x" * 20_000 + b"\r\n", 1)) as server:
+        assert await get(f"http://{server.address}/") == Outcome(State.SUCCESS)
+
+
+async def test_a_request_without_an_answer_is_not_sent_again():
+    async with raw_server(b"") as server:
+        await failure(f"http://{server.address}/")
+    assert len(server.heard) == 1
+
+
+@pytest.mark.parametrize("host", ["127.0.0.1", "[::1]"])
+async def test_a_closed_port(host: str):
+    place = f"{host}:{free_port()}"
+    assert await failure(f"http://{place}/") == f"no connection to {place}: Connection refused"
+    async with raw_server(redirect(f"http://{place}/")) as server:
+        assert await failure(f"http://{server.address}/") == f"no connection to {place}: Connection refused"
+
+
+async def test_the_error_has_no_password():
+    port = free_port()
+    assert (await get(f"http://ann:hunter2@127.0.0.1:{port}/")).error.startswith(f"GET http://127.0.0.1:{port}/: no ")
+
+
+async def test_an_unknown_name(monkeypatch: pytest.MonkeyPatch):
+    def unknown(*_: object, **__: object) -> None:
+        raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+
+    monkeypatch.setattr(socket, "getaddrinfo", unknown)
+    assert await failure("http://shop.test/") == "no connection to shop.test:80: Name or service not known"
+
+
+async def test_a_name_that_can_not_exist():
+    assert await failure("http://shop..test/") == "the host is not a valid name or address: correct the URL"
+
+
+@pytest.mark.parametrize(
+    ("user", "header", "reason"),
+    [
+        ("", "X-Key: a\x01b", "the header X-Key has a control character, such as a line break: remove it"),
+        ("", "Content-Length: many", "the header Content-Length is not a number: remove it"),
+        ("ann:pw@", "Authorization: Bearer x", "the URL has a login, and there is a header Authorization: remove one"),
+    ],
+)
+async def test_a_header_that_can_not_be_sent(user: str, header: str, reason: str):
+    async with raw_server() as server:
+        outcome = await get(f"http://{user}{server.address}/", headers=json.dumps([header]), body="x")
+    assert outcome.error == f"GET http://{server.address}/: {reason}"
+
+
+# ---- TLS
+
+
+@pytest.mark.parametrize(
+    ("answer", "reason"), [(OK, "it does not speak TLS"), (b"", "it closed the connection")], ids=["plain", "closed"]
+)
+async def test_a_server_without_tls(answer: bytes, reason: str):
+    async with raw_server(answer) as server:
+        assert await failure(f"https://{server.address}/") == f"no TLS with {server.address}: {reason}"
+
+
+async def test_faults_of_certificates(tmp_path: Path):
+    tls = equip(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), make_certificates(tmp_path), "server")
+    tls.verify_mode = ssl.CERT_REQUIRED
+    async with raw_server(tls=tls) as server:
+        url, ca = f"https://{server.address}/", str(tmp_path / "ca.pem")
+        assert (await failure(url)).startswith(f"no TLS with {server.address}: its certificate is rejected: ")
+        assert "client certificate" in await failure(url, tlsRootCAsFile=ca)
+        assert f"({tmp_path}/none.pem): " in await failure(url, tlsRootCAsFile=f"{tmp_path}/none.pem")
+        assert f"({ca}): " in await failure(url, tlsCertificateFile=ca)
+
+
+# ---- Timeouts
+
+
+@pytest.mark.parametrize(
+    ("scheme", "answer", "phase"),
+    [
+        ("https", b"", "{} took the connection, but did not complete the TLS handshake"),
+        ("http", b"", "{} took the request, but did not answer"),
+        ("http", HEAD + b"Content-Length: 10\r\n\r\nabc", "{} answered 200, and sent 3 of 10 bytes of the body"),
+    ],
+    ids=["handshake", "answer", "body"],
+)
+async def test_a_timeout_names_its_phase(scheme: str, answer: bytes, phase: str):
+    async with raw_server(answer, stall) as server:
+        outcome = await get(f"{scheme}://{server.address}/", timeout="1s")
+    assert outcome.state is State.TIMED_OUT
+    assert outcome.error == f"no complete response within 1s: {phase.format(server.address)}"
+
+
+async def test_a_timeout_of_the_name_server(monkeypatch: pytest.MonkeyPatch):
+    over = threading.Event()
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: over.wait(30) and [])
+    outcome = await get("http://shop.test/", timeout="200ms")
+    over.set()
+    assert outcome.error == "no complete response within 200ms: the name server did not answer for shop.test"
