@@ -14,13 +14,13 @@ const inBrowser = () => Object.entries(localStorage).filter(([key, address]) => 
 const own = signal(inBrowser());
 addEventListener('storage', () => (own.value = inBrowser())); // from other tabs
 
-const everybodys = signal([]);
+const sharedViews = signal([]);
 
 /** Why the views for everybody may be missing or old; null if they are not. */
 export const sharedFault = signal(null);
 
 /** All views as {name, address, shared}, by name. */
-export const savedViews = computed(() => [...own.value, ...everybodys.value].sort((a, b) => a.name.localeCompare(b.name)));
+export const savedViews = computed(() => [...own.value, ...sharedViews.value].sort((a, b) => a.name.localeCompare(b.name)));
 
 /** The address of the view that is open. */
 export const here = computed(() => href(route.value.path, route.value.query));
@@ -30,13 +30,13 @@ export const linkHere = () => linkTo(route.value.path, route.value.query);
 
 export function loadShared() {
   return get('views').then((views) => {
-    everybodys.value = views.map((view) => ({ ...view, shared: true }));
+    sharedViews.value = views.map((view) => ({ ...view, shared: true }));
     sharedFault.value = null;
   }, (error) => (sharedFault.value = error));
 }
 
 effect(() => {
-  if (!may('view')) everybodys.value = [];
+  if (!may('view')) sharedViews.value = [];
   else if (visible.value && connection.value === 'live') loadShared();
 });
 

@@ -4,6 +4,7 @@ import { html, useEffect, useLayoutEffect, useRef, useState } from '../lib.js';
 import { stamps } from '../core/prefs.js';
 import { route, setQuery } from '../core/router.js';
 import { show } from '../core/time.js';
+import { counted } from '../core/words.js';
 import { zoneOfJob } from '../core/zones.js';
 import { attempt } from '../parts/dialog.js';
 import { TextFilter } from '../parts/filters.js';
@@ -11,8 +12,6 @@ import { Icon } from '../parts/icons.js';
 import { isOpen } from '../parts/state.js';
 import { download, useOutput } from './source.js';
 import { Terminal } from './terminal.js';
-
-const counted = (count, noun) => `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
 
 export function OutputPanel({ path, run, onEnd }) {
   const { find = '', line = '' } = route.value.query;

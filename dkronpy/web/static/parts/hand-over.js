@@ -54,7 +54,7 @@ export function HandOverDialog({ silence, trouble, onClose }) {
     <div class="stack-small"><label for="hand-over-note">Note</label>
       <textarea id="hand-over-note" class="input words" rows="3" maxlength="1000" dir="auto" placeholder="What you have tried, and what is left"
         value=${note} onInput=${(event) => setNote(event.target.value)}></textarea></div>
-    <${Lengths} legend="If it stays broken, it returns to all after" lengths=${LENGTHS} chosen=${length} onChoose=${setLength} />
+    <${Lengths} legend="If it stays broken, tell everybody again after" lengths=${LENGTHS} chosen=${length} onChoose=${setLength} />
     <${NameField} />
   <//>`;
 }

@@ -3,11 +3,12 @@ import { html, useState } from '../../lib.js';
 import { may } from '../../core/access.js';
 import { href, route, setQuery } from '../../core/router.js';
 import { show } from '../../core/time.js';
+import { counted } from '../../core/words.js';
 import { TextFilter } from '../../parts/filters.js';
 import { Card, Empty, Failure, Heading } from '../../parts/page.js';
 import { Pager } from '../../parts/pager.js';
 import { Shown } from '../../parts/state.js';
-import { agreedOf, counted, GreenAfter, isSwitching, LookNow, schedulerOf, sideOf, standingOf, STANDINGS, useComparisons } from './parts.js';
+import { agreedOf, GreenAfter, isSwitching, LookNow, schedulerOf, sideOf, standingOf, STANDINGS, useComparisons } from './parts.js';
 import { isReady, SwitchDialog, switchOf, switchOne, takeGreen, wayOf, withMoves } from './switch.js';
 
 const SIZE = 50;

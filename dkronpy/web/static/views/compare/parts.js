@@ -39,8 +39,6 @@ export const isSwitching = ({ side }) => side === 'taking' || side === 'giving_b
 
 export const agreedOf = ({ agreed_seconds: seconds }) => (seconds >= 1 ? span(seconds * 1000).replace(/\.\d s/, ' s') : '');
 
-export const counted = (count, one, many = `${one}s`) => `${count.toLocaleString('en')} ${count === 1 ? one : many}`;
-
 const SLOW = 10_000;
 const QUICK = 1500;
 

@@ -2,9 +2,10 @@
 import { html, useState } from '../../lib.js';
 import { ask, jobPath, post } from '../../core/api.js';
 import { show } from '../../core/time.js';
+import { counted } from '../../core/words.js';
 import { attempt, Dialog, toast } from '../../parts/dialog.js';
 import { each } from '../jobs/bulk.js';
-import { counted, isSwitching, schedulerOf } from './parts.js';
+import { isSwitching, schedulerOf } from './parts.js';
 
 const TAKE = { word: 'Take', route: 'take', doing: 'Taking' };
 const GIVE_BACK = { word: 'Give back', route: 'give-back', doing: 'Giving back' };

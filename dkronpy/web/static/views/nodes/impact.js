@@ -4,6 +4,7 @@ import { get, post } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { href } from '../../core/router.js';
 import { now, relative, show, span } from '../../core/time.js';
+import { counted } from '../../core/words.js';
 import { attempt, Dialog } from '../../parts/dialog.js';
 import { Card, Failure } from '../../parts/page.js';
 
@@ -13,8 +14,6 @@ export const nodePath = (name) => `nodes/${encodeURIComponent(name)}`;
 
 /** Loads again as time passes, because fires do. */
 const useImpact = (name) => useLoad((signal) => get(`${nodePath(name)}/impact`, {}, { signal }), [name, Math.floor(now.value / FRESH)]);
-
-const jobs = (count) => (count === 1 ? '1 job' : `${count.toLocaleString('en')} jobs`);
 
 export function DrainDialog({ name, onDone, onClose }) {
   const { data: impact, error } = useImpact(name);
@@ -28,10 +27,10 @@ export function DrainDialog({ name, onDone, onClose }) {
     <div class="stack" role="status">
       ${!impact && !error && html`<p class="muted">Looking for jobs that need it…</p>`}
       ${impact && !stopped && html`<p>No job loses its last node.</p>`}
-      ${stopped && html`<p class="tone-warn"><strong>${jobs(impact.no_node_total)} will have no node.</strong></p>`}
+      ${stopped && html`<p class="tone-warn"><strong>${counted(impact.no_node_total, 'job')} will have no node.</strong></p>`}
     </div>
     ${stopped && html`<${Impacted} listed=${impact.no_node} total=${impact.no_node_total} label="Jobs without a node" waiting />`}
-    ${impact?.fewer_nodes_total > 0 && html`<details><summary>${jobs(impact.fewer_nodes_total)} will run on fewer nodes</summary>
+    ${impact?.fewer_nodes_total > 0 && html`<details><summary>${counted(impact.fewer_nodes_total, 'job')} will run on fewer nodes</summary>
       <${Impacted} listed=${impact.fewer_nodes} total=${impact.fewer_nodes_total} label="Jobs with fewer nodes" /></details>`}
     <div class="actions">
       <button type="button" class="button" autofocus onClick=${onClose}>Cancel</button>
@@ -46,7 +45,7 @@ export function Stranded({ node }) {
   if (error) return html`<${Failure} error=${error} />`;
   if (!impact?.no_node_total) return null;
   const total = impact.no_node_total;
-  return html`<${Card} title="${jobs(total)} ${total === 1 ? 'has' : 'have'} no node">
+  return html`<${Card} title="${counted(total, 'job')} ${total === 1 ? 'has' : 'have'} no node">
     <${Impacted} listed=${impact.no_node} total=${total} label="Jobs without a node" waiting=${['alive', 'failed'].includes(node.status)} />
   <//>`;
 }

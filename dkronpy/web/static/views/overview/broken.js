@@ -5,6 +5,7 @@ import { connection } from '../../core/live.js';
 import { period } from '../../core/period.js';
 import { href, linkTo, route, setQuery } from '../../core/router.js';
 import { relative, show } from '../../core/time.js';
+import { counted } from '../../core/words.js';
 import { zoneOfJob } from '../../core/zones.js';
 import { openDialog } from '../../parts/dialog.js';
 import { TextDialog } from '../../parts/hand-over.js';
@@ -12,7 +13,6 @@ import { Card } from '../../parts/page.js';
 import { FailureButtons, Silenced, whoHas } from '../../parts/silences.js';
 import { ProblemState, reasonOf, State } from '../../parts/state.js';
 import { troubleLine } from '../../parts/trouble.js';
-import { counted } from './health.js';
 import { Again, fullTime, JobName, when } from './row.js';
 
 const SHOWN = 8;

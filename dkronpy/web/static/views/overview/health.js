@@ -3,12 +3,11 @@ import { html } from '../../lib.js';
 import { connection, lostAt } from '../../core/live.js';
 import { href } from '../../core/router.js';
 import { relative, show, span } from '../../core/time.js';
+import { counted } from '../../core/words.js';
 import { Icon } from '../../parts/icons.js';
 import { SilenceButton, Silenced, silencesOf } from '../../parts/silences.js';
 
 const SHOWN = 8;
-
-export const counted = (count, one, several) => `${count.toLocaleString('en')} ${count === 1 ? one : several}`;
 
 const sentence = (text) => text[0].toUpperCase() + text.slice(1);
 

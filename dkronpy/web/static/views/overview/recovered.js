@@ -2,10 +2,10 @@
 import { html } from '../../lib.js';
 import { may } from '../../core/access.js';
 import { period } from '../../core/period.js';
+import { counted } from '../../core/words.js';
 import { Icon } from '../../parts/icons.js';
 import { Card } from '../../parts/page.js';
 import { reasonOf, State } from '../../parts/state.js';
-import { counted } from './health.js';
 import { Again, fullTime, JobName, when } from './row.js';
 
 function What({ one }) {

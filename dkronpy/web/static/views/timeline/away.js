@@ -5,9 +5,10 @@ import { useLoad } from '../../core/load.js';
 import { between, boundsOf } from '../../core/period.js';
 import { href, route, setQuery } from '../../core/router.js';
 import { dayKey, dayStart, ms, now, show } from '../../core/time.js';
+import { counted } from '../../core/words.js';
 import { DAY, iso, shownPeriod } from './axis.js';
 import { discard, NO_QUESTION, Panel, useAnswer } from './panel.js';
-import { counted, listed, periodWords } from './words.js';
+import { listed, periodWords } from './words.js';
 
 const NAMED = 3;
 

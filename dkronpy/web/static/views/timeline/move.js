@@ -5,11 +5,12 @@ import { ask, jobPath, post } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { href, route, setQuery } from '../../core/router.js';
 import { dayKey, localTime, ms, show } from '../../core/time.js';
+import { counted } from '../../core/words.js';
 import { attempt } from '../../parts/dialog.js';
 import { ChangedRuns } from '../editor/whatif.js';
 import { iso, revealing } from './axis.js';
 import { discard, NO_QUESTION, Panel, useAnswer } from './panel.js';
-import { counted, listed, overlapWords } from './words.js';
+import { listed, overlapWords } from './words.js';
 
 const NAMED = 3;
 

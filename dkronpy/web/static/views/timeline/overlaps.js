@@ -2,12 +2,13 @@
 import { html, useState } from '../../lib.js';
 import { href, route } from '../../core/router.js';
 import { ms, show } from '../../core/time.js';
+import { counted } from '../../core/words.js';
 import { Icon } from '../../parts/icons.js';
 import { Card } from '../../parts/page.js';
 import { MINUTE, revealing, snapped } from './axis.js';
 import { moving } from './move.js';
 import { NO_QUESTION } from './panel.js';
-import { counted, listed, overlapWords } from './words.js';
+import { listed, overlapWords } from './words.js';
 
 const AT_FIRST = 3;
 

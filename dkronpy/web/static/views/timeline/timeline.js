@@ -4,6 +4,7 @@ import { get } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
 import { href, route, setQuery } from '../../core/router.js';
 import { now, show } from '../../core/time.js';
+import { counted } from '../../core/words.js';
 import { Choice, TextFilter } from '../../parts/filters.js';
 import { Icon } from '../../parts/icons.js';
 import { Empty, Failure, Heading } from '../../parts/page.js';
@@ -13,7 +14,7 @@ import { AwayButton, AwayPanel, tonesOf, useAbsence, wishedAbsence } from './awa
 import { MovePanel, useMove, wishedMove } from './move.js';
 import { OverlapList } from './overlaps.js';
 import { Track } from './track.js';
-import { counted, isComing, listed, periodWords, roughly } from './words.js';
+import { isComing, listed, periodWords, roughly } from './words.js';
 
 const ROWS = 50;
 const CELL = 2; // px

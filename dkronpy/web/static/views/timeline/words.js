@@ -1,10 +1,10 @@
 // Bars and overlaps in words.
 import { dayKey, ms, now, show, span } from '../../core/time.js';
+import { counted } from '../../core/words.js';
 import { reasonOf, wordOf } from '../../parts/state.js';
 
 const NAMED = 3;
 
-export const counted = (count, noun) => `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;
 export const isComing = ({ state }) => state === 'coming' || state === 'possible';
 
 /** A usual length, without the seconds of a long one. */
