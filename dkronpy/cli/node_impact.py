@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.output import plain
 from dkronpy.cli.terminal import show_relative
-from dkronpy.client import NotFound
+from dkronpy.client import ClientError, NotFound
 from dkronpy.model.units import show_span
 
 if TYPE_CHECKING:
@@ -27,6 +27,8 @@ def impact_notes(context: Context, client: Client, node: str, *, for_good: bool 
         lines = [*described(context, node, client.node_impact(node, limit=NAMED), for_good=for_good)]
     except NotFound:  # the server is too old to tell, or the block reports that there is no such node
         lines = list[str]()
+    except ClientError as error:
+        lines = [plain(f"dkron: can't tell which jobs need {node}: {error}")]
     yield
     context.output.flush()
     for line in lines:

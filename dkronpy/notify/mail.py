@@ -72,8 +72,8 @@ class MailServer(msgspec.Struct, frozen=True):
 async def deliver(
     server: MailServer, mail: EmailMessage, receivers: Sequence[str], helo: str = ""
 ) -> Mapping[str, NotSent]:
-    """Send a mail to these addresses, after a greeting with `helo` or this machine's name. Return why the server rejects
-    some of them. Raises NotSent if it does not get that far, or does not accept the mail."""
+    """Send a mail to these addresses, after a greeting with `helo` or this machine's name. Return why the server
+    rejects some of them. Raises NotSent for all other failures."""
     import aiosmtplib
 
     tls = server.encryption is Encryption.TLS or (server.encryption is Encryption.AUTO and server.port == TLS_PORT)
@@ -213,8 +213,8 @@ class Mailer:
     async def send(
         self, id: str, mail: EmailMessage, server: MailServer, receivers: Sequence[str], settings: Settings
     ) -> None:
-        """Send a mail to those who have neither received it nor rejected it for good. Raises NotSent if one of them does
-        not have it, and Undeliverable if no further attempt can change that."""
+        """Send a mail to those who have neither received it nor rejected it for good. Raises NotSent if one of them
+        does not have it, and Undeliverable if no further attempt can change that."""
         results = self._settled.get(id, {})
         if left := [receiver for receiver in receivers if receiver not in results]:
             results = results | dict.fromkeys(left) | dict(await deliver(server, mail, left, settings.mail_helo))

@@ -98,6 +98,11 @@ class Dashboard:
         body = {"name": name, "executor": "shell", "executor_config": {"shell": "true", "command": command}, **fields}
         return self.server.call("POST", "/v1/jobs", body)
 
+    def delete(self, name: str) -> None:
+        """Delete a job, after leaving the page, which would log that it is gone."""
+        self.browser.open("about:blank")
+        self.server.call("DELETE", f"/v1/jobs/{quote(name)}")
+
     def run(self, name: str) -> str:
         """Run a job, wait until the run has started, and return its execution's id."""
         group = self.server.call("POST", f"/v1/jobs/{quote(name)}/run")["run"]["group"]

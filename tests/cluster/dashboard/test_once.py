@@ -91,7 +91,7 @@ def test_no_button_acts_twice(dashboard: Dashboard) -> None:
     Pointer(browser, "dialog button[type=submit]").click(1, 2)
     browser.until("location.hash.includes('/executions/')")
     assert writes(browser) == ["POST /v1/jobs/twice/run"]
-    dashboard.server.call("DELETE", "/v1/jobs/twice")
+    dashboard.delete("twice")
 
 
 def test_other_buttons_and_text_take_fast_clicks(dashboard: Dashboard) -> None:
@@ -125,7 +125,7 @@ def test_a_run_whose_answer_was_lost_is_not_started_again(dashboard: Dashboard) 
     first, second = browser.script("return writes")
     assert first == second
     assert len(dashboard.server.call("GET", "/v1/activity?name=lost&action=ran")) == 1
-    dashboard.server.call("DELETE", "/v1/jobs/lost")
+    dashboard.delete("lost")
 
 
 def test_a_drain_says_what_it_stops(dashboard: Dashboard) -> None:

@@ -40,7 +40,7 @@ def test_find_out_why_a_job_did_not_run(dashboard: Dashboard) -> None:
         browser.shows("Around this time", "Did not run", "no live node had the job's tags (gpu=yes)")
         assert hand.clicks == 4
     finally:
-        server.call("DELETE", "/v1/jobs/story-train")
+        dashboard.delete("story-train")
 
 
 def test_make_a_nightly_job_on_one_of_some_nodes(dashboard: Dashboard) -> None:

@@ -8,6 +8,7 @@ from dkronpy.agent.watchdog.alarms import LONG_PAUSE, cluster_faults, failing_ch
 from dkronpy.model.member import Member, MemberStatus
 from dkronpy.model.notification import Notification
 from dkronpy.model.records import Pause
+from dkronpy.model.units import DAY
 
 NOW = 1_800_000_000 * 10**9
 

@@ -749,6 +749,9 @@ def test_drain_and_leave_say_what_they_stop(dkron: Dkron, server: FakeServer) ->
     assert server.seen("POST") == []
     assert dkron("node", "drain", "n2").err == said
     assert "42 jobs have no node:\n  a: due in 5m\n" in dkron("leave").err
+    server.on("GET", "/v1/nodes/n2/impact", problem(500, "it broke"))
+    drained = dkron("node", "drain", "n2")
+    assert (drained.code, drained.err) == (0, "dkron: can't tell which jobs need n2: it broke\n")
 
 
 def test_a_run_that_may_have_started_names_its_key(dkron: Dkron, server: FakeServer) -> None:
