@@ -1075,6 +1075,10 @@ paths:
                   maxProperties: 100
                   additionalProperties: {type: string, maxLength: 1000}
                   description: The environment of every run. Variables of the job or the trigger override it.
+                timezone:
+                  type: string
+                  nullable: true
+                  description: The IANA name of the time zone of jobs that name none, from the next second on. Without it, the zone stays. With it, `env` stays if it is left out.
       responses:
         "200":
           description: The settings, as changed.
@@ -3346,7 +3350,7 @@ paths:
                   nullable: true
                   maxItems: 20
                   items: {$ref: "#/components/schemas/Blackout"}
-                  description: The times when it applies, for a maintenance window. Their default time zone is the servers'.
+                  description: The times when it applies, for a maintenance window. Their default time zone is the cluster's.
                 reason: {type: string, maxLength: 1000, nullable: true}
               example: {jobs: ["db-*"], for: 2h, reason: The database moves}
       responses:
@@ -3660,7 +3664,7 @@ paths:
                   nullable: true
                   description: Whether the lines name users, as in /etc/crontab. By default the text decides; if it is unclear, the answer is 400.
                 user: {type: string, nullable: true, description: "Who runs the commands if the lines name no users. By default, the agent's user."}
-                timezone: {type: string, nullable: true, description: "The time zone of lines without `CRON_TZ`. By default, the server's."}
+                timezone: {type: string, nullable: true, description: "The time zone of lines without `CRON_TZ`. By default, the cluster's."}
                 tags: {type: object, nullable: true, additionalProperties: {type: string}, description: "Without tags, the jobs run on every node."}
                 owner: {type: string, nullable: true}
                 prefix: {type: string, nullable: true, description: Goes before the names that the server suggests.}
@@ -4315,7 +4319,7 @@ components:
         name: {type: string, maxLength: 64, minLength: 1, pattern: '^[a-z0-9_-]+$', description: 'Lower-case letters (of any script), digits
             0-9, `_` and `-`.'}
         displayname: {type: string, maxLength: 1000, nullable: true}
-        timezone: {type: string, maxLength: 1000, nullable: true, description: 'An IANA name. Empty: the server''s zone.'}
+        timezone: {type: string, maxLength: 1000, nullable: true, description: 'An IANA name. Empty: the cluster''s zone.'}
         schedule: {type: string, nullable: true, description: 'Five or six cron fields, `@every 10s`, `RRULE:...`, ...'}
         schedules:
           type: array
@@ -5674,7 +5678,7 @@ components:
           description: The groups that the identity provider names.
         session: {type: boolean, description: 'Whether the request has the cookie of a session, so that `POST /v1/sign-out` ends it.'}
         version: {type: string}
-        timezone: {type: string, description: 'The server''s zone, in which jobs without a `timezone` run.'}
+        timezone: {type: string, description: 'The cluster''s zone, in which jobs without a `timezone` run.'}
     Change:
       type: object
       description: One change of a job's definition.
@@ -5697,12 +5701,17 @@ components:
     ClusterSettings:
       type: object
       description: Settings of the whole cluster.
-      required: [env, updated_at, updated_by]
+      required: [env, timezone, former_timezones, updated_at, updated_by]
       properties:
         env:
           type: object
           additionalProperties: {type: string}
           description: Variables in the environment of every run.
+        timezone: {type: string, description: 'The time zone of jobs, calendars and quiet times that name none.'}
+        former_timezones:
+          type: array
+          items: {$ref: '#/components/schemas/FormerZone'}
+          description: Oldest first. They still apply to the past.
         updated_at: {type: string, format: date-time, nullable: true}
         updated_by: {type: string}
     ClusterStore:
@@ -6390,6 +6399,13 @@ components:
         jobs: {type: integer, description: The number of its jobs.}
         broken: {type: integer, description: 'How many of them have failed, or did not run, and have not worked since.'}
         blocked: {type: integer, description: How many others wait for a broken job.}
+    FormerZone:
+      type: object
+      description: A time zone that the cluster had.
+      required: [timezone, until]
+      properties:
+        timezone: {type: string}
+        until: {type: string, format: date-time}
     Graph:
       type: object
       description: Jobs that run after each other, sorted by name.

@@ -15,6 +15,7 @@ import hypothesis
 import pytest
 
 from dkronpy.model import executors
+from dkronpy.schedule.zones import shared_zone
 from tests.support import consul, programs
 from tests.support.machine import MEMORY
 from tests.support.reuse import ONLY_FULL
@@ -68,6 +69,13 @@ def known_executors() -> Generator[None]:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(executors, "_installed", executors._installed.copy())
         patch.setattr(executors, "_shared", executors._shared.copy())
+        yield
+
+
+@pytest.fixture(autouse=True)
+def cluster_zone() -> Generator[None]:
+    """Forget after each test which time zone its cluster had."""
+    with shared_zone(None):
         yield
 
 

@@ -20,10 +20,21 @@ from dkronpy.agent import leaving
 from dkronpy.agent.executors import Executors
 from dkronpy.agent.listening import Certificates, listen
 from dkronpy.agent.server import Server
-from dkronpy.agent.startup import StartError, check_port, join, lock, private_directory, statsd_sinks, tags_of, writing
+from dkronpy.agent.startup import (
+    StartError,
+    check_port,
+    join,
+    lock,
+    private_directory,
+    statsd_sinks,
+    tags_of,
+    with_zone,
+    writing,
+)
 from dkronpy.agent.status import Disk, Faults, Health, Systemd, log_node
 from dkronpy.agent.watchdog import inquiry, standstill
 from dkronpy.agent.watchdog.watchdog import Watchdog
+from dkronpy.agent.zones import HostZone
 from dkronpy.api.context import Keyring
 from dkronpy.api.waiting import waiting_app
 from dkronpy.catalog.mirror import ForeignValue
@@ -103,6 +114,7 @@ class Agent:
         )
         self._health = Health(self._faults)
         self._disk = Disk(settings.data_dir.absolute())
+        self._zone = HostZone()
         self._invalid_settings: list[str] = []
         """Why the configuration was not applied at the last HUP."""
         self._metrics.issues.set_function(lambda: len(self._health.issues))
@@ -208,7 +220,7 @@ class Agent:
 
     def _warnings(self) -> list[str]:
         """Return the faults to expect soon."""
-        warnings = [*self._certificates.warnings(), *self._disk.faults]
+        warnings = [*self._certificates.warnings(), *self._disk.faults, *self._zone.faults]
         if self._invalid_settings:
             warnings.append("the new configuration is invalid, the old one stays in use: the log says why")
         if self._server is not None and self._watchdog is not None:
@@ -229,6 +241,7 @@ class Agent:
             "certificates": self._certificates.expiring(),
             "configuration": self._invalid_settings,
             "disk": self._disk.faults,
+            "host-zone": self._zone.faults,
             **({} if self._server is None else self._server.risks()),
         }
 
@@ -249,7 +262,7 @@ class Agent:
         ports = [(settings.bind_host, settings.rpc_port, "RPC (rpc-port)")]
         if self._server is not None:
             try:
-                log.info("jobs without a time zone run in this server's, %s", local_zone())
+                log.info("this server's time zone is %s", local_zone())
             except ScheduleError as error:
                 raise StartError(str(error)) from error
             ports.append((settings.http_host, settings.http_port, "HTTP (http-addr)"))
@@ -292,6 +305,7 @@ class Agent:
                     self._executors.run,
                     self._health.run,
                     self._disk.run,
+                    self._zone.run,
                     self._watch_loop,
                     self._report,
                 ]
@@ -393,8 +407,9 @@ class Agent:
 
     def _announce(self) -> None:
         """Tell the cluster this node's tags, and what it can run."""
+        tags = tags_of(self.settings, self._executors.announced)
         try:
-            self._gossip.set_tags(tags_of(self.settings, self._executors.announced))
+            self._gossip.set_tags(tags if self._server is None else with_zone(tags, local_zone()))
         except GossipError as error:
             log.error("the new tags are invalid, the old ones stay in use: %s", error)
             self._invalid_settings = [f"the tags are invalid: {error}"]

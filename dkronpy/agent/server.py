@@ -20,6 +20,7 @@ from dkronpy.agent.stores import make_history, make_store, store_key, unopened
 from dkronpy.agent.takeover import Successor
 from dkronpy.agent.watchdog.inquiry import Inquiry, ask
 from dkronpy.agent.watchdog.watchdog import Surroundings, Watchdog
+from dkronpy.agent.zones import ZoneKeeper
 from dkronpy.api import app as api
 from dkronpy.api.channels import channel_faults
 from dkronpy.api.context import Cluster, Services
@@ -122,6 +123,7 @@ class Server:
             sealing,
             None if self._activity_log is None else self._activity_log.add,
         )
+        self._zone = ZoneKeeper(at_start.node_name, self.mirror, catalog.zones, members)
         copier = Copier(self._store, self.mirror, self._cluster_time, sealing, self._copy_counters)
         try:
             self._liaison = Liaison(at_start, catalog, copier, self._members, self.leading)
@@ -229,7 +231,8 @@ class Server:
         """Whether the store may have anything that users have put there."""
         mirror = self.mirror
         named = (mirror.jobs, mirror.channels, mirror.secrets, mirror.roles, mirror.tokens, mirror.calendars)
-        return not mirror.loaded.is_set() or any((*named, mirror.concurrency_groups, mirror.settings))
+        chosen = mirror.zone is not None and mirror.zone.by and not mirror.zone.follows
+        return not mirror.loaded.is_set() or any((*named, mirror.concurrency_groups, mirror.settings, chosen))
 
     def _store_moved(self) -> None:
         assert self.replication is not None, "only an embedded store moves"
@@ -381,6 +384,7 @@ class Server:
             "job-dir": self._directory_faults(),
             "missing": [fault for fault in self._missing() if fault not in unshared],
             "trigger-files": [self.trigger_files.fault] if self.trigger_files.fault else [],
+            "zone": self._zone.faults(),
         }
 
     def _failing_members(self) -> Mapping[str, str]:
@@ -417,7 +421,9 @@ class Server:
         # The problems themselves name jobs, and anybody may read warnings.
         directory = [f"{fault}: GET /v1/sources and the log say why" for fault in self._directory_faults()[:1]]
         risks = [*self._store.members_failing.values()] if self.replication is None else self.replication.warnings()
-        return store + risks + archive + directory + self._missing() + self._successor.warnings()
+        return (
+            store + risks + archive + directory + self._missing() + self._successor.warnings() + self._zone.warnings()
+        )
 
     # ---- background work
 
@@ -433,6 +439,7 @@ class Server:
             self._watch_trigger_files,
             self._compare_clocks,
             self._run_catalog,
+            self._zone.run,
             self.drilled.run,
             self._liaison.run,
         ]

@@ -21,6 +21,7 @@ from dkronpy.discovery.search import ProviderSearch, announce
 from dkronpy.gossip.profile import pauses
 from dkronpy.gossip.serf.members import TagsError, encode_tags
 from dkronpy.metrics.statsd import Statsd
+from dkronpy.model import cluster_zone
 from dkronpy.model.member import EXECUTORS, Member
 from dkronpy.model.units import SECOND
 from dkronpy.net.hosts import join_host_port
@@ -152,6 +153,12 @@ def tags_of(settings: Settings, executors: Sequence[str]) -> dict[str, str]:
             "this node gets no jobs for %s, because its tags leave no room to announce that: shorten them", left
         )
     return {**tags, EXECUTORS: ",".join(fitting)} if fitting else tags
+
+
+def with_zone(tags: dict[str, str], timezone: str) -> dict[str, str]:
+    """Return a server's tags with its time zone, if that fits."""
+    longer = {**tags, cluster_zone.TAG: timezone}
+    return longer if _fit(longer) else tags
 
 
 def _fit(tags: dict[str, str]) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
+from itertools import pairwise
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -22,9 +23,11 @@ from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.environment import secrets_in
 from dkronpy.model.fields import SpecError, validated
 from dkronpy.model.member import Member, MemberStatus, PeerState
-from dkronpy.model.records import ClusterSettings
+from dkronpy.model.records import ClusterSettings, WrittenSettings
+from dkronpy.model.times import rfc3339
 from dkronpy.model.unknown_fields import check_names
-from dkronpy.schedule import local_zone
+from dkronpy.schedule import ScheduleError
+from dkronpy.schedule.zones import default_zone, zone
 from dkronpy.web.routes import redirect, wants_page
 
 # ---- The node and its cluster: index, leader, members, draining nodes, leaving the cluster, and the pause.
@@ -61,7 +64,7 @@ class CallerShape(msgspec.Struct, frozen=True):
     """Whether the request has the cookie of a session, so that `POST /v1/sign-out` ends it."""
     version: str
     timezone: str
-    """The server's zone, in which jobs without a `timezone` run."""
+    """The cluster's zone, in which jobs without a `timezone` run."""
 
 
 class PeerShape(msgspec.Struct, frozen=True):
@@ -132,7 +135,7 @@ class ClusterRoutes:
         agent = {
             "name": settings.node_name,
             "version": __version__,
-            "timezone": local_zone(),
+            "timezone": default_zone().name,
             "backend": str(settings.backend),
             "backend_status": "200" if self._services.mirror.healthy else "503",
             "shadows": "false" if servers_before_shadows(members) else "true",
@@ -159,7 +162,7 @@ class ClusterRoutes:
             groups=who.groups,
             session=bool(who.session),
             version=__version__,
-            timezone=local_zone(),
+            timezone=default_zone().name,
         )
         return answer(request, shape)
 
@@ -326,11 +329,22 @@ def _key_report(report: KeyReport) -> KeyReportShape:
 # ---- /v1/settings: settings that apply to the whole cluster.
 
 
+class FormerZoneShape(msgspec.Struct, frozen=True):
+    """A time zone that the cluster had."""
+
+    timezone: str
+    until: Timestamp
+
+
 class ClusterSettingsShape(msgspec.Struct, frozen=True):
     """Settings of the whole cluster."""
 
     env: dict[str, str]
     """Variables in the environment of every run."""
+    timezone: str
+    """The time zone of jobs, calendars and quiet times that name none."""
+    former_timezones: list[FormerZoneShape]
+    """Oldest first. They still apply to the past."""
     updated_at: Timestamp | None
     updated_by: str
 
@@ -339,25 +353,41 @@ class SettingsRoutes:
     def __init__(self, context: Context) -> None:
         self._mirror = context.services.mirror
         self._controls = context.services.catalog.controls
+        self._zones = context.services.catalog.zones
 
     def routes(self) -> list[web.RouteDef]:
         return [web.get("/v1/settings", self.get), web.put("/v1/settings", self.put)]
 
     @needs(Need.VIEW_ALL)
     async def get(self, request: web.Request) -> web.Response:
-        stored = self._mirror.settings
-        return answer(request, _settings_json(ClusterSettings() if stored is None else stored.value))
+        return answer(request, self._shape())
 
     @needs(Need.ADMIN)
     async def put(self, request: web.Request) -> web.Response:
-        """Replace all settings. They apply to executions that are ordered from now on."""
+        """Replace the environment, for executions that are ordered from now on, and the time zone if one is given.
+        A request with only a time zone keeps the environment."""
         body = await json_object(request)
-        check_names(body, ("env",))
-        env = validated(ClusterSettings, body).env
+        check_names(body, ("env", "timezone"))
+        written = validated(WrittenSettings, body)
+        env = written.env
         if named := [name for name, text in env.items() if secrets_in(text)]:
             raise SpecError([(f"env.{name}", "can't be a secret, because every run gets it") for name in named])
-        return answer(request, _settings_json(await self._controls.put_settings(env, by=by(request))))
+        if written.timezone:
+            try:
+                zone(written.timezone)
+            except ScheduleError as error:
+                raise SpecError([("timezone", str(error))]) from None
+            await self._zones.choose(written.timezone, by=by(request))
+        if not written.timezone or ("env" in body and env != self._shape().env):
+            await self._controls.put_settings(env, by=by(request))
+        return answer(request, self._shape())
 
-
-def _settings_json(settings: ClusterSettings) -> ClusterSettingsShape:
-    return ClusterSettingsShape(settings.env, time_or_null(settings.since), settings.by)
+    def _shape(self) -> ClusterSettingsShape:
+        stored, record = self._mirror.settings, self._mirror.zone
+        settings = ClusterSettings() if stored is None else stored.value
+        periods = () if record is None else record.periods
+        former = [FormerZoneShape(old.name, rfc3339(new.since)) for old, new in pairwise(periods)]
+        since, author = settings.since, settings.by
+        if record is not None and periods[-1].since > since:
+            since, author = periods[-1].since, record.by
+        return ClusterSettingsShape(settings.env, default_zone().name, former, time_or_null(since), author)

@@ -183,6 +183,9 @@ class JobJson:
                 case "calendars":
                     self.exclusions = self._read_calendars()
                     self._views.clear()
+                case "timezone":
+                    self._views.clear()
+                    self._silences = None
                 case "cursor" if change.old and change.new and change.new.time < change.old.time:
                     self._views.clear()  # the clock was ahead and has been corrected
                     self._silences = None

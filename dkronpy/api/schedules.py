@@ -314,7 +314,7 @@ class ZoneRoutes:
 
     @needs(Need.VIEW)
     async def get(self, request: web.Request) -> web.Response:
-        """Return the time zone of each job that has one of its own. All others have the server's."""
+        """Return the time zone of each job that has one of its own. All others have the cluster's."""
         jobs = self._context.visibility(request).jobs
         zones = {name: stored.value.timezone for name, stored in jobs.items() if stored.value.timezone}
         return answer(request, zones)

@@ -19,7 +19,6 @@ from dkronpy.catalog.standby import changed_records
 from dkronpy.model.access import Need
 from dkronpy.model.standby import Bulletin, Inquiry, Pairing, Promotion, Stance
 from dkronpy.model.units import format_duration
-from dkronpy.schedule import local_zone
 
 WAIT: Final = 25.0
 """Seconds that a request waits for a switch."""
@@ -143,7 +142,6 @@ class StandbyRoutes:
             stopped=mine.standby and not mine.pending,
             decided=mine.position(None if mirror.cursor is None else mirror.cursor.value),
             now=self._services.now(),
-            timezone=local_zone(),
             revision=mirror.revision,
             records=records,
             whole=after == 0,

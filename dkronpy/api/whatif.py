@@ -101,7 +101,7 @@ def _patience(request: web.Request, seconds: float) -> Callable[[], bool]:
 
 
 def _question(body: dict[str, Any]) -> WhatIfRequest:
-    """Read the body. Times without an offset are in the server's zone. Raises SpecError."""
+    """Read the body. Times without an offset are in the cluster's zone. Raises SpecError."""
     if unknown := unknown_fields(WhatIfRequest, body):
         raise SpecError(unknown)
     if isinstance(body.get("away"), list):

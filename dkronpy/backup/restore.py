@@ -68,6 +68,8 @@ async def restore(
                 continue
             if put.key == keys.epoch():
                 put = Put(put.key, encode(_raised(keys.epoch.decode(put.value))))
+            if put.key == keys.zone():  # the host that it followed may be another one now
+                put = Put(put.key, encode(keys.zone.decode(put.value).pinned))
             (last if keys.split(put.key)[0] in _LAST else first).append(put)
     for part in (*_parts(first), *_parts(last)):
         await store.commit([], part)

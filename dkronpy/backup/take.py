@@ -16,6 +16,7 @@ from dkronpy import __version__
 from dkronpy.backup.file import FORMAT, Counted, Header, Line, Piece, Run, Value
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.history.contract import AuditQuery, History, Query
+from dkronpy.model.cluster_zone import ClusterZone
 from dkronpy.model.execution import Execution, OutputChunk, Trigger
 from dkronpy.model.figures import JobFigures
 from dkronpy.model.job import Job, JobState, last_of
@@ -26,6 +27,7 @@ from dkronpy.planning.backfills import progress_of
 from dkronpy.planning.exclusions import among, early_fires
 from dkronpy.planning.fires import compiled, next_fire
 from dkronpy.schedule import ScheduleError
+from dkronpy.schedule.zones import shared_zone
 from dkronpy.store.contract import Compacted, Delete, Entry, Event, Put, Store
 
 PAGE = 1000
@@ -174,10 +176,11 @@ class _Cut:
     backfills: Mapping[str, Backfill]
     groups: frozenset[tuple[str, int]]
     """Runs in flight or requested in the store. The restored store decides their further attempts again."""
+    zone: ClusterZone | None
 
     @classmethod
     def of(cls, values: Mapping[str, bytes], keys: Keys) -> _Cut:
-        cursor = Cursor(1 << 63)
+        cursor, zone = Cursor(1 << 63), None
         jobs: dict[str, Job] = {}
         states: dict[str, JobState] = {}
         in_flight: dict[Key, Execution] = {}
@@ -188,6 +191,8 @@ class _Cut:
             match kind:
                 case "cursor":
                     cursor = keys.cursor.decode(value)
+                case "timezone":
+                    zone = keys.zone.decode(value)
                 case "jobs":
                     jobs[name] = keys.job.decode(value)
                 case "states":
@@ -202,7 +207,7 @@ class _Cut:
                     in_flight |= {execution.key: execution for execution in record.unpacked()}
                 case _:
                     continue
-        return cls(cursor, jobs, states, in_flight, backfills, frozenset(groups))
+        return cls(cursor, jobs, states, in_flight, backfills, frozenset(groups), zone)
 
     def keeps(self, execution: Execution) -> bool:
         """Whether the restored store will not decide or start this execution again."""
@@ -248,6 +253,7 @@ class _Cut:
             if decided or not any(swept):
                 return False
         try:
-            return job is not None and fire > job.since and next_fire(job, compiled(job), fire - 1) == fire
+            with shared_zone(self.zone):
+                return job is not None and fire > job.since and next_fire(job, compiled(job), fire - 1) == fire
         except ScheduleError:  # it does not fire after the restore either
             return False

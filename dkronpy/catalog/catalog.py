@@ -11,6 +11,7 @@ from typing import Final
 from dkronpy.catalog.accounts import Roles, Tokens, WebSessions
 from dkronpy.catalog.audit import Archive, ArchivedStore, Auditor
 from dkronpy.catalog.channels import Channels
+from dkronpy.catalog.cluster_zone import ClusterZones
 from dkronpy.catalog.comparisons import Comparisons
 from dkronpy.catalog.controls import Alarms, Calendars, ConcurrencyGroups, Controls, ExecutorDescriptions, Sources
 from dkronpy.catalog.external_runs import ExternalRuns, Pings
@@ -64,6 +65,7 @@ class Catalog:
         self.links = Links(store, mirror, now, self.requests)
         self.silences = Silences(store, mirror, now, self.links)
         self.controls = Controls(store, mirror, now)
+        self.zones = ClusterZones(store, mirror, now)
         self.pairings = Pairings(store, mirror, now)
         self.calendars = Calendars(store, mirror, now)
         self.groups = ConcurrencyGroups(store, mirror, now)

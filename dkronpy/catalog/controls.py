@@ -228,7 +228,7 @@ class ExecutorDescriptions(Writer):
 
 # ---- Decides whose files count when several servers have the same directory of jobs.
 
-AHEAD: Final = 3 << 61
+AHEAD: Final = 4 << 61
 """Added to the times in the store (ns). A release that reads the same files differently raises it by `1 << 61`. So
 the newest release decides as soon as one of its servers has the directory: older ones report that their files are
 outdated, and neither change its jobs back nor remove those that only newer servers find."""

@@ -12,6 +12,7 @@ from dkronpy.model.access import Role
 from dkronpy.model.activity import AuditEntry
 from dkronpy.model.calendar import CalendarRecord
 from dkronpy.model.channel import ChannelRecord
+from dkronpy.model.cluster_zone import ClusterZone
 from dkronpy.model.comparison import ComparisonRecord
 from dkronpy.model.credentials import Link, LinkSecret, SecretRecord, TokenRecord, WebSession
 from dkronpy.model.execution import execution_id, parse_execution_id
@@ -192,6 +193,7 @@ class Keys:
         self.pause = Single(root, "pause", Pause)
         self.pairing = Single(root, "standby", Pairing)
         self.settings = Single(root, "settings", ClusterSettings)
+        self.zone = Single(root, "timezone", ClusterZone)
         self.link = Labelled(root, "links", Link)
         self.link_secret = Single(root, "linkkey", LinkSecret)
         self.source = Quoted(root, "sources", SourceRecord)

@@ -13,6 +13,7 @@ import msgspec
 from dkronpy.catalog import rollback
 from dkronpy.catalog.keys import AnyKind, Keys, RecordKind
 from dkronpy.model import executors
+from dkronpy.model.cluster_zone import ClusterZone
 from dkronpy.model.credentials import Link, LinkSecret
 from dkronpy.model.execution import Execution, execution_id
 from dkronpy.model.job import Job
@@ -21,6 +22,7 @@ from dkronpy.model.order import Key
 from dkronpy.model.records import ClusterSettings, Cursor, Epoch, Pause, RunRecord
 from dkronpy.model.silence import Silence
 from dkronpy.model.standby import Pairing
+from dkronpy.schedule.zones import share_zone
 from dkronpy.store.contract import Compacted, Entry, Event, Store, Unavailable
 
 log = logging.getLogger(__name__)
@@ -190,6 +192,11 @@ class Mirror:
     @property
     def settings(self) -> Versioned[ClusterSettings] | None:
         return self.get(self.keys.settings, None)
+
+    @property
+    def zone(self) -> ClusterZone | None:
+        """The cluster's time zone; None until a leader has recorded it."""
+        return None if (stored := self.get(self.keys.zone, None)) is None else stored.value
 
     @property
     def link_secret(self) -> Versioned[LinkSecret] | None:
@@ -370,6 +377,8 @@ class Mirror:
                 del self.links[name]
         elif kind is self.keys.executor:
             executors.share(name, record)
+        elif kind is self.keys.zone:
+            share_zone(record)
         if old is new or (old is not None and new is not None and _same(old, new)):
             return ()
         return (Change(kind_name, name, rest, None if old is None else old.value, record),)

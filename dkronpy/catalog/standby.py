@@ -78,7 +78,7 @@ def shared_kinds(keys: Keys) -> dict[str, AnyKind]:
     """Return the kinds of records that both clusters have alike, by name."""
     kinds: tuple[AnyKind, ...] = (
         *(keys.job, keys.state, keys.trigger, keys.calendar, keys.concurrency_group, keys.settings, keys.pause),
-        *(keys.channel, keys.silence, keys.secret, keys.ping, keys.link, keys.link_secret, keys.move),
+        *(keys.channel, keys.silence, keys.secret, keys.ping, keys.link, keys.link_secret, keys.move, keys.zone),
     )
     return {kind.name: kind for kind in kinds}
 
@@ -101,5 +101,7 @@ def changed_records(mirror: Mirror, after: int) -> tuple[dict[str, str], int]:
             value = record.value.storable if kind is keys.job else record.value
             if kind is keys.state:
                 value = with_counters(JobState(), record.value)
+            elif kind is keys.zone:
+                value = record.value.pinned
             changed[kind.key(id).removeprefix(keys.root)] = encode(value).decode()
     return changed, total

@@ -22,7 +22,7 @@ from dkronpy.model.document import Document as Record
 from dkronpy.model.document import differences, written_fields
 from dkronpy.model.fields import SpecError, Text, check_group_name, check_name, validated
 from dkronpy.model.notification import OWNER, Escalation
-from dkronpy.model.records import ClusterSettings
+from dkronpy.model.records import WrittenSettings
 from dkronpy.model.unknown_fields import unknown_fields
 from dkronpy.planning.calendars import coverage, prepared
 from dkronpy.schedule import ScheduleError
@@ -107,6 +107,8 @@ def planned(client: Client, document: Document, channels: Collection[str] = ()) 
     except ValueError as error:
         raise ValueError(f"{kind}/{name}: {error}") from error
     plan = Plan(kind, name, written, _document(record), old, _defaults(rules.record))
+    if isinstance(record, WrittenSettings) and old is not None:
+        plan.new["timezone"] = record.timezone or old["timezone"]
     if isinstance(record, Calendar) and record.icalendar:
         plan.written["icalendar"] = record.icalendar  # shorter, if the file's was long
         plan.warnings = [{"field": "icalendar", "message": text} for text in coverage(record, time.time_ns())[1]]
@@ -219,10 +221,10 @@ KINDS: Final[dict[str, _Kind]] = {
         frozenset({"built_in", "updated_at", "updated_by"}),
     ),
     "settings": _Kind(
-        ClusterSettings,
+        WrittenSettings,
         lambda client, _name: client.settings(),
-        lambda client, _name, new: client.put_settings(new.get("env") or {}),
-        frozenset({"updated_at", "updated_by"}),
+        lambda client, _name, new: client.put_settings(new.get("env") or {}, timezone=new.get("timezone") or ""),
+        frozenset({"former_timezones", "updated_at", "updated_by"}),
     ),
 }
 """By the `kind` of a document."""

@@ -42,6 +42,7 @@ _OWN_TAGS: Final = frozenset(
         "dkron_server",
         "dkron_version",
         "dkron_rpc_addr",
+        "dkron_timezone",
         "role",
         "server",
         "region",

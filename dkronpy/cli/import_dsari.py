@@ -94,10 +94,13 @@ def _add_timezone(command: Any) -> None:
 def import_dsari(context: Context, arguments: Namespace) -> Exit:
     from dkronpy.dsari.values import InvalidConfig
     from dkronpy.importing.dsari import read_dsari
+    from dkronpy.model.cluster_zone import ClusterZone
+    from dkronpy.schedule.zones import shared_zone
 
     stored = context.client.jobs()
     try:
-        imported = read_dsari(arguments.directory, dict(arguments.tag), stored)
+        with shared_zone(ClusterZone.named(context.client.index()["agent"].get("timezone", ""))):
+            imported = read_dsari(arguments.directory, dict(arguments.tag), stored)
     except InvalidConfig as error:
         problems = tuple(map(str, error.problems))
         raise CommandError(f"nothing was changed: {arguments.directory} is invalid", Exit.USAGE, problems) from error

@@ -51,7 +51,7 @@ def add_commands(commands: Subcommands) -> None:
     command.add_argument("--to", dest="end", metavar="TIME", type=when, default="now", help="its end (default: now)")
     command.add_argument("--backup", metavar="FILE", type=Path, help="read this backup instead of asking a server")
     command.add_argument(
-        "--timezone", metavar="ZONE", default="", help="the servers' time zone, which backups and 0.1.0 don't tell"
+        "--timezone", metavar="ZONE", default="", help="the cluster's time zone, which 0.1.0 and old backups don't tell"
     )
 
 
@@ -70,18 +70,18 @@ def show_replay(context: Context, arguments: Namespace) -> Exit:
         raise CommandError(str(error), Exit.USAGE) from error
     if not 0 < start < end:
         raise CommandError("--from must be before --to, and after 1970", Exit.USAGE)
-    recording, timezone = _read(context, arguments, start)
+    recording = _read(context, arguments, start)
     if unknown := [name for name in arguments.jobs if name not in recording.jobs and name not in recording.unreadable]:
         raise CommandError(f"{recording.source} has no job {unknown[0]!r}", Exit.NOT_FOUND)
     names = [name for name in recording.jobs if not arguments.jobs or name in arguments.jobs]
-    findings = replay(recording, names, start, end, arguments.timezone or timezone)
+    findings = replay(recording, names, start, end, arguments.timezone)
     result = {
         "from": arguments.start,
         "to": arguments.end,
         "source": recording.source,
         "recorded_by": recording.version,
         "replayed_by": __version__,
-        "timezone": arguments.timezone or timezone,
+        "timezone": arguments.timezone or ("" if recording.zone is None else recording.zone.name),
         "jobs": len(names),
         **_shape(findings),
         "never_checked": NEVER_CHECKED,
@@ -90,19 +90,17 @@ def show_replay(context: Context, arguments: Namespace) -> Exit:
     return Exit.FAILED if findings.deviations else Exit.OK
 
 
-def _read(context: Context, arguments: Namespace, start: int) -> tuple[Recording, str]:
-    """Return the recording, and the servers' time zone if it tells that."""
+def _read(context: Context, arguments: Namespace, start: int) -> Recording:
     if arguments.backup is None:
         from dkronpy.replay.servers import from_api
 
         with Progress("reading job") as progress:
-            recording = from_api(context.client, arguments.jobs, start, progress.update)
-        return recording, context.client.index()["agent"].get("timezone", "")
+            return from_api(context.client, arguments.jobs, start, progress.update)
     from dkronpy.backup.file import BackupError, read
     from dkronpy.replay.backups import from_backup
 
     try:
-        return from_backup(read(arguments.backup), str(arguments.backup), start), ""
+        return from_backup(read(arguments.backup), str(arguments.backup), start)
     except BackupError as error:
         raise CommandError(str(error), Exit.USAGE) from error
 

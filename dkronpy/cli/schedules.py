@@ -67,7 +67,7 @@ def add_commands(commands: Subcommands) -> None:
         ],
     )
     preview.add_argument("schedules", metavar="SCHEDULE", nargs="+")
-    preview.add_argument("--timezone", metavar="ZONE", default="", help="an IANA time zone (default: the server's)")
+    preview.add_argument("--timezone", metavar="ZONE", default="", help="an IANA time zone (default: the cluster's)")
     preview.add_argument("--name", metavar="JOB", default="", help="the job's name, from which H, R and ~ are derived")
     preview.add_argument("--hash", choices=["independent", "dsari"], default="independent", help="how to derive them")
     preview.add_argument(

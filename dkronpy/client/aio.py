@@ -730,9 +730,11 @@ class AsyncClient:
         """Return the settings of the whole cluster."""
         return await self._ask("GET", "/v1/settings")
 
-    async def put_settings(self, env: Mapping[str, str]) -> ClusterSettings:
-        """Replace the settings of the whole cluster."""
-        return await self._ask("PUT", "/v1/settings", body={"env": dict(env)})
+    async def put_settings(self, env: Mapping[str, str], *, timezone: str = "") -> ClusterSettings:
+        """Replace the environment of all runs. A `timezone` becomes that of the jobs that name none."""
+        return await self._ask(
+            "PUT", "/v1/settings", body={"env": dict(env)} | ({"timezone": timezone} if timezone else {})
+        )
 
     async def retention(self) -> Retention:
         """Return how much the history keeps."""

@@ -742,9 +742,9 @@ class Client:
         """Return the settings of the whole cluster."""
         return self._ask("GET", "/v1/settings")
 
-    def put_settings(self, env: Mapping[str, str]) -> ClusterSettings:
-        """Replace the settings of the whole cluster."""
-        return self._ask("PUT", "/v1/settings", body={"env": dict(env)})
+    def put_settings(self, env: Mapping[str, str], *, timezone: str = "") -> ClusterSettings:
+        """Replace the environment of all runs. A `timezone` becomes that of the jobs that name none."""
+        return self._ask("PUT", "/v1/settings", body={"env": dict(env)} | ({"timezone": timezone} if timezone else {}))
 
     def retention(self) -> Retention:
         """Return how much the history keeps."""

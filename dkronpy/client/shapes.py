@@ -184,6 +184,10 @@ class ClusterSettings(TypedDict):
 
     env: dict[str, str]
     """Variables in the environment of every run."""
+    timezone: str
+    """The time zone of jobs, calendars and quiet times that name none."""
+    former_timezones: list[dict[str, str]]
+    """Oldest first. They still apply to the past."""
     updated_at: str | None
     updated_by: str
 

@@ -18,7 +18,7 @@ from dkronpy.dsari.values import InvalidConfig, Problem
 from dkronpy.files.documents import Number, parse_one
 from dkronpy.files.text import FormatError, decoded, read_bytes
 
-_FORMAT: Final = b"3"
+_FORMAT: Final = b"4"
 """A prefix of the digested data. Change it and `AHEAD` in `dkronpy.catalog.controls` when unchanged files give
 different jobs than in the previous release."""
 _YAML: Final = (".yaml", ".yml")

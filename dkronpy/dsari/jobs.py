@@ -12,6 +12,7 @@ import msgspec
 from dkronpy.api.definitions import checked_job, merge, warnings_of
 from dkronpy.dsari.config import DsariConfig, DsariJob, parse
 from dkronpy.dsari.config_files import Merged, read
+from dkronpy.dsari.rules import Translation, translated
 from dkronpy.dsari.values import InvalidConfig, Problem
 from dkronpy.model.fields import SpecError
 from dkronpy.model.job import Concurrency, Hash, Job
@@ -54,6 +55,8 @@ _KEYS: Final = {
     "executor_config.env": "environment",
 }
 """Where dsari's jobs have the fields of ours."""
+_TIMING: Final = ("schedule", "timezone", "hash", "hash_id")
+"""With one of these fields under `dkron`, a job has times of its own."""
 
 
 class Document(NamedTuple):
@@ -65,6 +68,7 @@ class Document(NamedTuple):
     place: str
     value: dict[str, Any]
     only_new: tuple[str, ...]
+    translation: Translation
 
 
 class Content(NamedTuple):
@@ -91,7 +95,7 @@ def load(
     merged = read(directory)
     config = parse(merged)
     known = {job.name: job for job in stored}
-    converted = documents(config, [job for job in known.values() if source in (job.source, job.removed_from)])
+    converted = documents(config, [job for job in known.values() if source in (job.source, job.removed_from)], known)
     jobs: dict[str, Job] = {}
     problems: list[Problem] = []
     warnings = [*config.warnings]
@@ -105,6 +109,7 @@ def load(
         else:
             jobs[job.name] = msgspec.structs.replace(job, source=source)
             warnings += [Problem(_place(document, field), text) for field, text in warnings_of(job)]
+            warnings += [Problem(_place(document, "schedule"), text) for text in document.translation.differences]
             if job.hash is Hash.DSARI and (text := earlier_weekday(job.schedule, job.hash_id or job.name)):
                 warnings.append(Problem(_place(document, "schedule"), text))
     if problems:
@@ -112,16 +117,31 @@ def load(
     return Content(merged, config, converted, jobs, tuple(warnings))
 
 
-def documents(config: DsariConfig, stored: Iterable[Job] = ()) -> list[Document]:
-    """Convert all jobs. Those in `stored`, from earlier versions of the configuration, keep their names."""
+def documents(
+    config: DsariConfig, stored: Iterable[Job] = (), running: Mapping[str, Job] | None = None
+) -> list[Document]:
+    """Convert all jobs. Those in `stored`, from earlier versions of the configuration, keep their names. Those that are
+    `running`, by name, keep their times while their schedule stays the same."""
     names = unique_names(config, stored)
     converted: list[Document] = []
     for job in config.jobs:
         explicit = config.extra.keys() | job.extra.keys()
         only_new = tuple(field for field in RECEIVERS if field not in explicit)
         name = names[job.name]
-        converted.append(Document(name, job.name, job.place, _document(name, job, config), only_new))
+        own_times = not explicit.isdisjoint(_TIMING)
+        schedule = Translation(job.schedule) if own_times else _schedule(job, (running or {}).get(name))
+        value = _document(name, schedule.schedule, job, config)
+        converted.append(Document(name, job.name, job.place, value, only_new, schedule))
     return converted
+
+
+def _schedule(job: DsariJob, old: Job | None) -> Translation:
+    """Return the job's schedule here. Releases up to 0.2.0 stored RRULEs as they were written."""
+    new = translated(job.schedule, job.timezone, job.name)
+    if old is None or new.schedule == job.schedule or (old.schedule, old.timezone) != (job.schedule, job.timezone):
+        return new
+    fix = f"to move it to dsari's, add dkron: {{schedule: {json.dumps(new.schedule)}}}"
+    return Translation(job.schedule, (f"the job keeps the times that it has had here, which are not dsari's: {fix}",))
 
 
 def _place(document: Document, field: str) -> str:
@@ -133,9 +153,9 @@ def _place(document: Document, field: str) -> str:
     return f"{job}.dkron.{field}" if field else job
 
 
-def _document(name: str, job: DsariJob, config: DsariConfig) -> dict[str, Any]:
+def _document(name: str, schedule: str, job: DsariJob, config: DsariConfig) -> dict[str, Any]:
     value: dict[str, Any] = {
-        "schedule": job.schedule or "@manually",
+        "schedule": schedule or "@manually",
         "timezone": job.timezone,
         "hash": Hash.DSARI.value,
         # By default on any one server, because dsari runs a job on one machine.

@@ -19,8 +19,8 @@ from dkronpy.model.requests import PAST, TriggerSpec
 from dkronpy.model.scalars import as_json, kind
 from dkronpy.model.times import parse_time, rfc3339
 from dkronpy.model.units import SECOND, parse_duration
-from dkronpy.schedule import ScheduleError, local_zone
-from dkronpy.schedule.zones import LAST_SECOND, Zone, zone
+from dkronpy.schedule import ScheduleError
+from dkronpy.schedule.zones import LAST_SECOND, Zone, zone_or_default
 
 # ---- Times. Ambiguous ones are rejected.
 
@@ -191,7 +191,7 @@ def _time(document: dict[str, Any], timezone: str, now: int, errors: list[tuple[
         errors.append(("schedule_timezone", f"must be a string, not {kind(name)}"))
         return None
     try:
-        where = zone(name or local_zone())
+        where = zone_or_default(name)
     except ScheduleError as error:
         errors.append(("schedule_timezone", str(error)))
         return None

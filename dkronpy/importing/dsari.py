@@ -23,7 +23,10 @@ from dkronpy.model.moving import Counterpart, OldScheduler
 from dkronpy.model.names import Names, is_made_from, name_for
 from dkronpy.model.retention import Kept
 from dkronpy.net.hosts import join_host_port
+from dkronpy.schedule import local_zone
 from dkronpy.schedule.hashing import earlier_weekday
+from dkronpy.schedule.zone_names import is_same_clock
+from dkronpy.schedule.zones import default_zone
 
 # ---- Finds dsari's data directory and database: in its merged configuration, or else where dsari looks.
 
@@ -209,7 +212,14 @@ def _mapped(job: Document, tags: Mapping[str, str]) -> Mapped:
     if "notify" in job.only_new and (address := job.value.get("owner_email")):
         text = f"MAILTO was only a variable for its commands; here {address} also gets a mail when the job fails"
         changes.append(ImportChange(ChangeKind.MEANING, f"{text} and when it works again"))
+    if job.translation.reason:
+        changes.append(ImportChange(ChangeKind.FIELDS, job.translation.reason))
+    changes += [ImportChange(ChangeKind.MEANING, text) for text in job.translation.differences]
     schedule = str(job.value["schedule"])
+    here, there = local_zone(), default_zone().name
+    if not (job.value["timezone"] or schedule.startswith(("@manually", "TZ=")) or is_same_clock(here, there)):
+        text = f"it has no time zone: dsari used its machine's, and this one has {here}; here it uses the cluster's"
+        changes.append(ImportChange(ChangeKind.ZONE, f"{text}, {there}: to keep its times, set schedule_timezone"))
     if note := earlier_weekday(schedule, job.original):
         changes.append(ImportChange(ChangeKind.MEANING, note))
     return Mapped(job.name, document, _ORIGIN, job.place, schedule, changes=tuple(changes), only_new=job.only_new)

@@ -82,6 +82,8 @@ def apply_change(board: Board, change: Change, *, dormant: bool) -> bool:
             board.agenda.set_alarm(unquote(name), new, board.now)
         case "silences":
             board.agenda.set_silence(name, new, board.now)
+        case "timezone":
+            return True
         case "standby":
             return new is not None and new.pending
         case _:

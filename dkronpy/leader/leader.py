@@ -33,6 +33,7 @@ from dkronpy.planning.results import OUT_OF_CONTACT
 from dkronpy.planning.step import Dispatch, Step
 from dkronpy.reports.reporter import Reporter
 from dkronpy.runner.spool import CAP
+from dkronpy.schedule.zones import default_zone
 from dkronpy.tasks import needed
 
 log = logging.getLogger(__name__)
@@ -57,7 +58,7 @@ STALLED = 5 * SECOND
 
 
 class Leader:
-    """Leads from a loaded board until `stop`, or until the clock is set or the cluster's role changes."""
+    """Leads from a loaded board until `stop`, or until the clock is set or the cluster's role or zone changes."""
 
     def __init__(self, resources: Resources, epoch: Versioned[Epoch], board: Board, jumps: Jumps) -> None:
         """Take over a board. Nothing may be awaited between loading it and this call, or changes are missed. `jumps`
@@ -183,7 +184,7 @@ class Leader:
                 now = resources.now()
             before = now
             clock_set = self._clock_was_set(now)
-            if clock_set or must_switch(resources.mirror, board):
+            if clock_set or must_switch(resources.mirror, board) or board.zone is not default_zone():
                 # The next leader starts from the mirror, in the same epoch.
                 await mirror_reaches(resources, self._committer.revision)
                 self.clock_set = clock_set

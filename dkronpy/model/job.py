@@ -174,7 +174,7 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     created: Annotated[int, READ_ONLY] = 0
     displayname: Text = ""
     timezone: Text = ""
-    """An IANA name. Empty: the server's zone."""
+    """An IANA name. Empty: the cluster's zone."""
     schedule: str = ""
     """Five or six cron fields, `@every 10s`, `RRULE:...`, ..."""
     schedules: Annotated[List[ScheduleEntry], Field(max_length=MAX_SCHEDULES)] = ()

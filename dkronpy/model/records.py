@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import Annotated, Final
+from typing import Final
 
 import msgspec
 
-from dkronpy.model.document import READ_ONLY, Document
+from dkronpy.model.document import Document
 from dkronpy.model.execution import Execution, Origin, ParentRun, Trigger
-from dkronpy.model.fields import Env
+from dkronpy.model.fields import Env, Text
 
 # ---- Small records in the store: the leader's cursor, epoch and lease, pauses, triggers, settings and groups.
 
@@ -69,12 +69,21 @@ class Pause(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return self.restored and self.holds
 
 
-class ClusterSettings(Document, frozen=True, gc=False, omit_defaults=True):
-    """Settings of the whole cluster. `env` is part of every run's environment. `since` in ns."""
+class WrittenSettings(Document, frozen=True, gc=False, omit_defaults=True):
+    """Settings of the whole cluster, as users write them. Without a `timezone`, the cluster keeps its zone."""
 
     env: Env = {}
-    since: Annotated[int, READ_ONLY] = 0
-    by: Annotated[str, READ_ONLY] = ""
+    timezone: Text = ""
+
+
+class ClusterSettings(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """Settings of the whole cluster. `env` is part of every run's environment. `since` in ns.
+
+    The time zone has a record of its own, because 0.2.0 would drop it from this one."""
+
+    env: dict[str, str] = {}
+    since: int = 0
+    by: str = ""
 
 
 class SourceRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

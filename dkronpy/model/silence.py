@@ -51,7 +51,7 @@ class Silence(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     until_success: bool = False
     """Whether it ends when its job works again. It must name exactly one job."""
     windows: tuple[Blackout, ...] = ()
-    """The times when it applies, if it is a maintenance window. Their default time zone is the servers'."""
+    """The times when it applies, if it is a maintenance window. Their default time zone is the cluster's."""
     reason: str = ""
     taken: bool = False
     """Whether `by` has taken the failure of its one job."""

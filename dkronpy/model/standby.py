@@ -94,7 +94,6 @@ class Bulletin(msgspec.Struct, frozen=True, gc=False):
     """Whether it stands by and its leader knows, so that `decided` is final."""
     decided: tuple[int, str]
     now: int
-    timezone: str
     revision: int = 0
     records: dict[str, str] = {}
     """The JSON of the records, by their key without the keyspace."""

@@ -22,6 +22,7 @@ _REPAIRED: Final = {
     "etcd": "{of} has no problem with the embedded store any more",
     "fires": "The leader starts all jobs again",
     "history": "The run history can be written again",
+    "host-zone": "The agent and the host of {of} have the same time zone again",
     "job-dir": "The job directory of {of} is in force again",
     "missing": "{of} has all that jobs and channels need",
     "node": "{of} is back",
@@ -39,6 +40,7 @@ _REPAIRED: Final = {
     "trigger-files": "{of} handles trigger files again",
     "unreachable": "{of} can be reached again",
     "untagged": "It is settled where jobs without tags run",
+    "zone": "{of} has the cluster's time zone",
 }
 """What holds when an alarm has ended, by its name or its kind. `of` is the part of the name after the slash; an alarm
 without one is about several nodes."""

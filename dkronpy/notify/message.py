@@ -94,7 +94,7 @@ def clock(job: Job | None, now: int) -> Clock:
 
 
 def clock_in(timezone: str, now: int) -> Clock:
-    """Return a clock in a time zone; "" is the server's. It shows seconds and the year only where they matter:
+    """Return a clock in a time zone; "" is the cluster's. It shows seconds and the year only where they matter:
     `Sun 20 Dec, 02:30 CET`."""
     here = zone_or_utc(timezone)
     this_year = here.at(now).year

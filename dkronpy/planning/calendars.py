@@ -104,7 +104,7 @@ def excluded_times(calendar: Calendar, now: int, count: int) -> tuple[str, list[
     """Return the calendar's time zone, and the first `count` times of the coming year that it excludes. A time that has
     begun by `now` (ns) is included, and shown from today on.
 
-    A calendar without a time zone is shown in the server's. Raises ScheduleError if it can't be read."""
+    A calendar without a time zone is shown in the cluster's. Raises ScheduleError if it can't be read."""
     where = calendar_zone(calendar, "")
     today = where.at(now).replace(hour=0, minute=0, second=0, microsecond=0)
     begin = round(today.timestamp()) * SECOND

@@ -15,6 +15,7 @@ from dkronpy.planning.clock_correction import TOLERANCE
 from dkronpy.planning.exclusions import early_fires
 from dkronpy.planning.fires import Timeline, compiled, next_fire
 from dkronpy.schedule import Schedule, ScheduleError
+from dkronpy.schedule.zones import default_zone
 
 log = logging.getLogger(__name__)
 
@@ -34,6 +35,8 @@ class Definitions:
 
     def __init__(self, cursor: Cursor, states: Mapping[str, JobState]) -> None:
         self.cursor = cursor
+        self.zone = default_zone()
+        """The zone of jobs that name none. If it changes, the schedules are out of date."""
         self.jobs: dict[str, Job] = {}
         """Adopted definitions."""
         self.states: dict[str, JobState] = dict(states)

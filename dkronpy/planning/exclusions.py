@@ -19,10 +19,10 @@ from dkronpy.model.explanation import excluder
 from dkronpy.model.job import Job, JobState
 from dkronpy.model.records import Pause
 from dkronpy.planning.fires import lateness, next_fire
-from dkronpy.schedule import Schedule, ScheduleError, local_zone, parse
+from dkronpy.schedule import Schedule, ScheduleError, parse
 from dkronpy.schedule.calendar_events import Events, parse_events
 from dkronpy.schedule.spans import RecurringSpans, Spans, fixed_spans, parse_days
-from dkronpy.schedule.zones import Zone, zone
+from dkronpy.schedule.zones import Zone, default_zone, zone_or_default
 
 log = logging.getLogger(__name__)
 
@@ -159,7 +159,7 @@ class Exclusions:
         """Iterate over everything that may exclude fires of the job, as (calendar, its times, until when it
         applies). The job's blackouts are a calendar without a name."""
         if job.blackouts:
-            yield "", _readable(Calendar(blackouts=job.blackouts), job.timezone), None
+            yield "", _readable(Calendar(blackouts=job.blackouts), job.timezone, default_zone()), None
         for name in (*job.calendars, *(name for name in self._everywhere if name not in job.calendars)):
             record = self.records.get(name)
             if record is None:
@@ -170,7 +170,7 @@ class Exclusions:
                     calendar = revision.calendar
                     held = calendar is not None and (calendar.all_jobs or name in job.calendars)
                     where = "" if calendar is None or calendar.timezone else job.timezone
-                    spans = _readable(calendar, where) if calendar is not None and held else ()
+                    spans = _readable(calendar, where, default_zone()) if calendar is not None and held else ()
                     # A revision still applies at the time of the next one.
                     yield name, spans, None if end is None else end + 1
                     break
@@ -186,7 +186,7 @@ def calendar_spans(calendar: Calendar, timezone: str) -> tuple[Spans, ...]:
     spans: list[Spans] = [parse_days((*calendar.days, *calendar.holiday_days), where)]
     if calendar.icalendar:
         spans += calendar_events(calendar, timezone).spans()
-    return (*spans, *blackout_spans(calendar.blackouts, where.name))
+    return (*spans, *blackout_spans(calendar.blackouts, calendar.timezone or timezone))
 
 
 def calendar_events(calendar: Calendar, timezone: str) -> Events:
@@ -197,7 +197,7 @@ def calendar_events(calendar: Calendar, timezone: str) -> Events:
 def calendar_zone(calendar: Calendar, timezone: str) -> Zone:
     """Return the zone of a calendar's days. `timezone` is the job's. Raises ScheduleError, which names the field."""
     try:
-        return zone(calendar.timezone or timezone or local_zone())
+        return zone_or_default(calendar.timezone or timezone)
     except ScheduleError as error:
         raise ScheduleError(str(error), "timezone") from error
 
@@ -218,8 +218,9 @@ def blackout_spans(blackouts: tuple[Blackout, ...], timezone: str) -> tuple[Span
 
 
 @functools.lru_cache(maxsize=1024)
-def _readable(calendar: Calendar, timezone: str) -> tuple[Spans, ...]:
-    """Return the calendar's times. If this version can't read the calendar, log that and return none."""
+def _readable(calendar: Calendar, timezone: str, _default: Zone) -> tuple[Spans, ...]:
+    """Return the calendar's times, which are cached for each default zone. If this version can't read the calendar, log
+    that and return none."""
     try:
         return calendar_spans(calendar, timezone)
     except ScheduleError as error:

@@ -22,7 +22,9 @@ from dkronpy.replay.recording import (
     since_creation,
 )
 
-_KINDS = frozenset({"jobs", "edits", "states", "runs", "cursor", "calendars", "groups", "pause", "standby", "activity"})
+_KINDS = frozenset(
+    {"timezone", "jobs", "edits", "states", "runs", "cursor", "calendars", "groups", "pause", "standby", "activity"}
+)
 
 
 def from_backup(lines: Iterable[Line], source: str, start: int) -> Recording:
@@ -67,6 +69,7 @@ def from_backup(lines: Iterable[Line], source: str, start: int) -> Recording:
         stored["groups"],
         pauses_of(stored["activity"].values(), stored["pause"].get(None)),
         0 if pairing is None else scheduling_since(pairing.since, standby=pairing.dormant),
+        zone=stored["timezone"].get(None),
     )
 
 

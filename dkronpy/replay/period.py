@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import dataclasses
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Collection, Iterator
 
-from msgspec.structs import replace
-
+from dkronpy.model.cluster_zone import ClusterZone
 from dkronpy.model.execution import Trigger
 from dkronpy.planning.clock_correction import TOLERANCE
 from dkronpy.replay.clocks import excuse_clocks, excuse_zones
@@ -17,12 +15,21 @@ from dkronpy.replay.findings import Deviation, Findings, Gap, Topic
 from dkronpy.replay.outcomes import NO_FIRE, OutcomeCheck
 from dkronpy.replay.recording import NEVER, JobRecord, Recording
 from dkronpy.replay.scenes import fires_of
+from dkronpy.schedule.zones import shared_zone
 
 
 def replay(recording: Recording, names: Collection[str], start: int, end: int, timezone: str) -> Findings:
-    """Decide again what these jobs did in [start, end] (ns). `timezone` is that of the servers; "" if it is unknown."""
-    if timezone:
-        recording = _in_zone(recording, timezone)
+    """Decide again what these jobs did in [start, end] (ns). A `timezone` replaces the recorded one."""
+    zone = ClusterZone.named(timezone) or recording.zone
+    with shared_zone(zone):
+        findings = _check(recording, names, start, end)
+        if zone is None:
+            excuse_zones(recording, findings)
+    findings.deviations.sort()
+    return findings
+
+
+def _check(recording: Recording, names: Collection[str], start: int, end: int) -> Findings:
     findings = Findings()
     for name in recording.unreadable:
         findings.skip(Gap.UNREADABLE, name, 0)
@@ -40,9 +47,6 @@ def replay(recording: Recording, names: Collection[str], start: int, end: int, t
         _check_fires(record, recording.scheduling, start, end, findings)
         check_dependent(recording, record, start, end, findings)
     excuse_clocks(recording, findings)
-    if not timezone:
-        excuse_zones(recording, findings)
-    findings.deviations.sort()
     return findings
 
 
@@ -81,14 +85,3 @@ def _check_fires(record: JobRecord, scheduling: int, start: int, end: int, findi
         if each.group >= record.pruned and covered[place] > each.count:
             words = (f"{count} fires" for count in (each.count, covered[place]))
             findings.differ(Deviation(each.fire, name, Topic.FIRE, *words))
-
-
-def _in_zone(recording: Recording, timezone: str) -> Recording:
-    """Return the recording with this time zone in the jobs that name none."""
-    jobs = {
-        name: dataclasses.replace(
-            record, definitions=[replace(job, timezone=job.timezone or timezone) for job in record.definitions]
-        )
-        for name, record in recording.jobs.items()
-    }
-    return dataclasses.replace(recording, jobs=jobs)

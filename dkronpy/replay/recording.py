@@ -15,6 +15,7 @@ import msgspec
 from dkronpy.history.rules import FAILED, HIGHEST, IDLE, ended
 from dkronpy.model.activity import Action, AuditEntry
 from dkronpy.model.calendar import CalendarRecord
+from dkronpy.model.cluster_zone import ClusterZone
 from dkronpy.model.execution import Execution, Reason, State
 from dkronpy.model.job import Job, JobState
 from dkronpy.model.records import ConcurrencyGroup, Pause
@@ -189,6 +190,7 @@ class Recording:
     """Until when (ns) the records of all jobs are complete. The cluster went on while they were read."""
     unreadable: Sequence[str] = ()
     """The jobs whose definitions could not be read."""
+    zone: ClusterZone | None = None
 
     @cached_property
     def exclusions(self) -> Exclusions:

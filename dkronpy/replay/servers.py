@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from dkronpy.client import Client, NotFound, Refused
 from dkronpy.model.activity import AuditEntry, ObjectKind
 from dkronpy.model.calendar import Calendar, CalendarRecord, CalendarRevision
+from dkronpy.model.cluster_zone import ClusterZone, ZonePeriod
 from dkronpy.model.execution import Execution, Origin, ParentRun, State, Trigger
 from dkronpy.model.fields import SpecError, validated
 from dkronpy.model.job import Job, JobState
@@ -76,7 +77,17 @@ def from_api(client: Client, names: Collection[str], start: int, progress: Calla
         0 if standby is None else scheduling_since(_time(standby["since"]), standby=standby["standby"]),
         max((each.decided for each in newest), default=0),
         unreadable,
+        _zone(client),
     )
+
+
+def _zone(client: Client) -> ClusterZone | None:
+    """Return the cluster's time zone with its former ones; None if the release doesn't tell it."""
+    name, settings = client.index()["agent"].get("timezone", ""), _if_offered(client.settings)
+    former = () if settings is None else settings.get("former_timezones", [])
+    names, starts = [*(old["timezone"] for old in former), name], [0, *(_time(old["until"]) for old in former)]
+    periods = (ZonePeriod(name, since=since) for name, since in zip(names, starts, strict=True))
+    return ClusterZone(tuple(periods)) if name else None
 
 
 def _related(jobs: Sequence[_Shape], names: Collection[str]) -> list[str]:

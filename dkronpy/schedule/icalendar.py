@@ -95,7 +95,7 @@ def parse_icalendar(text: str, where: Zone, job: str, hash: Hash) -> Rule:
         where = starts[0].where
     if not rules:
         added += starts
-    rule = combined_rule(rules, starts[0].local if starts else _anchor(job, hash), where, counted=bool(starts))
+    rule = combined_rule(rules, starts[0].local if starts else anchor(job, hash), where, counted=bool(starts))
     rule = with_dates(rule, added, removed)
     if rule.next_local(0) >= LAST_SECOND:
         raise ScheduleError(f"the schedule never fires: nothing matches within {MAX_LEAPS:,} steps of {text[:80]!r}")
@@ -120,7 +120,7 @@ def with_dates(rule: Rule, added: Iterable[Moment], removed: Sequence[Moment]) -
     )
 
 
-def _anchor(job: str, hash: Hash) -> int:
+def anchor(job: str, hash: Hash) -> int:
     """Return the start of a rule without DTSTART: a second from 1970 to 1997, derived from the job's name.
 
     The time of day is that of ``H H H * * *``; in dsari it is the CRC of the name.

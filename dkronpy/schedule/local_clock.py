@@ -96,6 +96,8 @@ class ClockSchedule(Atom, frozen=True, gc=False):
         if second >= LAST_SECOND:
             return None
         fire = self._next_real(second) if self.real_time else self._next_fixed(second)
+        if (replaced := self.zone.replaced(second)) is not None and fire >= replaced:
+            return self.next(replaced * SECOND - 1)
         return fire * SECOND if fire < LAST_SECOND else None
 
     def count(self, after: int, until: int) -> int:

@@ -19,7 +19,7 @@ from dkronpy.schedule.ical_text import duration_seconds
 from dkronpy.schedule.icalendar import is_icalendar, parse_icalendar
 from dkronpy.schedule.local_clock import Times
 from dkronpy.schedule.mistakes import translations
-from dkronpy.schedule.zones import Zone, local_zone, zone
+from dkronpy.schedule.zones import Zone, zone, zone_or_default
 
 MAX_LENGTH: Final = 1000
 """The longest schedule, in characters …"""
@@ -59,15 +59,15 @@ def parse(text: str, timezone: str = "", *, job: str = "", hash: Hash = Hash.IND
     ``@manually``; ``@yearly`` … ``@minutely``; ``@H-yearly`` … ``@H-hourly``, at a time derived from the job's name;
     ``RRULE:FREQ=DAILY;BYHOUR=9`` and other lines of iCalendar.
 
-    A prefix ``TZ=Area/City`` or ``CRON_TZ=Area/City`` overrides ``timezone``, which is an IANA name or "" for this
-    host's time zone. ``H``, ``R`` and ``~`` are derived from the name ``job``.
+    A prefix ``TZ=Area/City`` or ``CRON_TZ=Area/City`` overrides ``timezone``, which is an IANA name or "" for the
+    default zone. ``H``, ``R`` and ``~`` are derived from the name ``job``.
 
     With ``Hash.DSARI`` the text means the same as in dsari: five fields get ``H`` as their second, six have seconds
     last, ``@yearly`` … ``@hourly`` are hashed, and the job's name delays every fire by up to a second.
 
     Raises ScheduleError for any invalid text, and nothing else.
     """
-    where = zone(timezone or local_zone())
+    where = zone_or_default(timezone)
     # Only schedules with H, R, ~ or a colon (iCalendar) depend on the job. All others are shared between jobs.
     drawn = hash is Hash.DSARI or ":" in text or _DRAWN.search(text) is not None
     return _read(text, where, job if drawn else "", hash)

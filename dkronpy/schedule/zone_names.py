@@ -10,10 +10,11 @@ import re
 import struct
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta, tzinfo
+from importlib import resources
 from io import BytesIO
 from pathlib import Path
 from typing import Final
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError, available_timezones
+from zoneinfo import TZPATH, ZoneInfo, ZoneInfoNotFoundError, available_timezones
 
 from dkronpy.schedule.errors import ScheduleError
 
@@ -207,15 +208,38 @@ def _of_rule(text: str, source: str) -> str:
             f"TZ={text} looks like UTC{match[1] or '+'}{hours}, but programs read it as UTC{west}{hours}: set TZ to"
             f" Etc/GMT-{hours} for UTC+{hours}, or to Etc/GMT+{hours} for UTC-{hours}"
         )
-    head = struct.pack(">4sc15x6l", b"TZif", b"2", 0, 0, 0, 0, 1, 4) + bytes(6) + b"UTC\0"
-    try:
-        clock = ZoneInfo.from_file(BytesIO(head * 2 + f"\n{text}\n".encode()))
-    except ValueError:  # not a rule, or one that does not say when summer time begins
-        clock = None
+    clock = clock_of(text)
     name = None if clock is None else _same_clock(clock, "", _COMING)
     if name is None:
         raise _unknown(f"{source} says {text[:64]!r}: {advice(text[:64])}")
     return name
+
+
+def clock_of(rule: str) -> ZoneInfo | None:
+    """Return the clock that follows a rule such as ``CET-1CEST,M3.5.0,M10.5.0/3``; None if it is no rule."""
+    head = struct.pack(">4sc15x6l", b"TZif", b"2", 0, 0, 0, 0, 1, 4) + bytes(6) + b"UTC\0"
+    try:
+        return ZoneInfo.from_file(BytesIO(head * 2 + f"\n{rule}\n".encode()))
+    except ValueError:  # also if it does not say when summer time begins
+        return None
+
+
+def rule_of(name: str) -> str:
+    """Return the rule that a known zone follows from now on, which is the last line of its file; "" for UTC."""
+    if name in _UTC:
+        return ""
+    files = (*(Path(folder, name) for folder in TZPATH), resources.files("tzdata.zoneinfo").joinpath(name))
+    content = next((file.read_bytes() for file in files if file.is_file()), b"")
+    return content.removesuffix(b"\n").rpartition(b"\n")[2].decode(errors="replace")
+
+
+@functools.lru_cache(maxsize=256)
+def is_same_clock(name: str, other: str) -> bool:
+    """Return whether two zones show the same time from 2026 on, as Europe/Berlin and Europe/Paris do."""
+    one, two = known_zone(name), known_zone(other)
+    if name == other or one is None or two is None:
+        return name == other
+    return all(_shown(one, at)[0] == _shown(two, at)[0] for at in (*_around_changes(one), *_around_changes(two)))
 
 
 def _unknown(why: str) -> ScheduleError:
@@ -244,7 +268,7 @@ def _same_clock(clock: ZoneInfo, written: str, moments: Sequence[int]) -> str | 
     return best
 
 
-def _around_changes(clock: ZoneInfo) -> list[int]:
+def _around_changes(clock: tzinfo) -> list[int]:
     """Return a time in each coming week, and the seconds before and after each change of the clock."""
     times = list(_COMING)
     for low in _COMING:

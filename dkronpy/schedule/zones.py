@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
 import re
 from bisect import bisect_right
-from datetime import date, datetime, tzinfo
+from collections.abc import Generator
+from datetime import UTC, date, datetime, tzinfo
 from pathlib import Path
 from typing import Any, Final, NamedTuple, cast
 
+from dkronpy.model.cluster_zone import ClusterZone, ZonePeriod
 from dkronpy.model.fields import SpecError
 from dkronpy.model.scalars import as_list
 from dkronpy.model.times import has_offset, parse_time, rfc3339
 from dkronpy.model.units import SECOND
 from dkronpy.schedule.errors import ScheduleError
-from dkronpy.schedule.zone_names import advice, host_zone, known_zone
+from dkronpy.schedule.zone_names import advice, clock_of, host_zone, known_zone
 
 # ---- Time zones as spans of constant offset, so that most steps of a schedule need no call to zoneinfo.
 
@@ -82,6 +85,11 @@ class Zone:
         """Return the local date and time at ``ns``, truncated to microseconds."""
         return datetime.fromtimestamp(ns // SECOND, self._info).replace(microsecond=ns // 1_000 % 1_000_000)
 
+    def replaced(self, second: int) -> int | None:
+        """Return the first second after ``second`` from which another zone takes the place of this one, if any."""
+        del second
+        return None
+
     def to_local(self, second: int) -> int:
         """Return what the local clock shows at ``second`` (since the epoch), in seconds since its own 1970."""
         return second + self.span(min(max(second, 0), LAST_SECOND)).offset
@@ -131,19 +139,99 @@ def zone(name: str) -> Zone:
     return Zone(name, known)
 
 
+HOST_FILES: Final = (Path("/etc/localtime"), Path("/etc/timezone"))
+"""The files that set the zone of a host."""
+
+
+def present_zone() -> str:
+    """Return the name of the time zone that this host has now. Raises ScheduleError."""
+    return host_zone(os.environ.get("TZ"), *HOST_FILES)
+
+
 @functools.cache
 def local_zone() -> str:
     """Return the name of this host's time zone, which is UTC if nothing sets it. Reads it only once.
 
     Raises ScheduleError, which says how to name the zone, if it has no IANA name. Servers do not start then."""
-    return host_zone(os.environ.get("TZ"), Path("/etc/localtime"), Path("/etc/timezone"))
+    return present_zone()
+
+
+# ---- The zone of everything that names none. On a server it is the cluster's, which the mirror keeps up to date.
+
+
+class _ChangedZone(Zone):
+    """One zone before the second ``since``, and another from then on. Unlike a change of clocks, this skips and repeats
+    no local time. So past fires stay what they were, and a leader finds nothing to catch up."""
+
+    __slots__ = ("_before", "_since")
+
+    def __init__(self, before: Zone, since: int, name: str, info: tzinfo) -> None:
+        super().__init__(name, info)
+        self._before: Final = before
+        self._since: Final = since
+
+    def span(self, second: int) -> Span:
+        since = self._since
+        if second < since:
+            span = self._before.span(second)
+            return span._replace(end=min(span.end, since))
+        span = super().span(second)
+        if span.start > since:
+            return span
+        return span._replace(start=since, resume=max(span.resume, since + span.offset))
+
+    def at(self, ns: int) -> datetime:
+        return self._before.at(ns) if ns // SECOND < self._since else super().at(ns)
+
+    def replaced(self, second: int) -> int | None:
+        return (self._before.replaced(second) or self._since) if second < self._since else None
+
+
+_cluster_zone: Zone | None = None
+
+
+def share_zone(record: ClusterZone | None) -> None:
+    """Make a cluster's zone the default of this process; None stands for this host's."""
+    global _cluster_zone
+    _cluster_zone = None if record is None else _of_periods(record.periods)
+
+
+@contextlib.contextmanager
+def shared_zone(record: ClusterZone | None) -> Generator[None]:
+    """Make a cluster's zone the default for a while, in which nothing may be awaited."""
+    global _cluster_zone
+    before = _cluster_zone
+    share_zone(record)
+    try:
+        yield
+    finally:
+        _cluster_zone = before
+
+
+def default_zone() -> Zone:
+    """Return the cluster's zone, or this host's if there is none. It is the same object until it changes."""
+    return _cluster_zone or zone(local_zone())
+
+
+def zone_or_default(name: str) -> Zone:
+    """Return the zone with this name; for "" the default one. Raises ScheduleError."""
+    return zone(name) if name else default_zone()
+
+
+@functools.lru_cache(maxsize=64)
+def _of_periods(periods: tuple[ZonePeriod, ...]) -> Zone:
+    earlier, last = periods[:-1], periods[-1]
+    known = known_zone(last.name)
+    info = known or clock_of(last.rule) or UTC
+    if earlier:
+        return _ChangedZone(_of_periods(earlier), last.since // SECOND, last.name, info)
+    return zone(last.name) if known else Zone(last.name, info)
 
 
 def zone_or_utc(name: str) -> Zone:
-    """Return the zone of a stored job: this host's if it names none, and UTC if only another version knows it."""
-    name = name or local_zone()
+    """Return the zone of a stored job: the default if it names none, and UTC if only another version knows it."""
     try:
-        return zone(name)
+        return zone_or_default(name)
     except ScheduleError:
         return zone("UTC")
 
@@ -160,7 +248,7 @@ def with_offsets(data: object) -> object:
     """Return the JSON object of a job, calendar, trigger or backfill with its times in RFC 3339. These include
     the times of its blackouts.
 
-    A time without an offset belongs to the `timezone` of its blackout, else of the object, else to the server's. When
+    A time without an offset belongs to the `timezone` of its blackout, else of the object, else to the cluster. When
     clocks change, it follows the rule of schedules: a skipped time is the moment of the change, and a time that occurs
     twice is the first.
 
@@ -203,7 +291,7 @@ def _resolved(
         if (named := _NAMED_ZONE.fullmatch(text)) is not None:
             text, own = named.groups()
         try:
-            where = zone(own if isinstance(own, str) and own else local_zone())
+            where = zone_or_default(own if isinstance(own, str) else "")
             record = {**record, field: rfc3339(parse_time(text, where.to_utc, end=end))}
         except ScheduleError as error:
             at_fault = f"{path}{field}" if named else f"{path}timezone" if record.get("timezone") else "timezone"

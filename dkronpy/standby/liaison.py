@@ -15,7 +15,6 @@ from dkronpy.config import Settings
 from dkronpy.election.claims import Deposed
 from dkronpy.model.member import Member
 from dkronpy.model.standby import Bulletin, Inquiry, Pairing, gives_way
-from dkronpy.schedule import local_zone
 from dkronpy.standby import rules
 from dkronpy.standby.copier import Copier
 from dkronpy.standby.partner import Partner
@@ -112,7 +111,7 @@ class Liaison:
         elif (copied := await self._copier.copy(answer, stored)) is None:
             return False
         else:
-            missing = (*copied.missing, *self._review(answer.timezone))
+            missing = (*copied.missing, *self._review())
             new = rules.answered(mine, answer, copied._replace(missing=missing), now())
         if not await self._catalog.pairings.replace(stored, new):
             return False
@@ -120,10 +119,10 @@ class Liaison:
             log.warning("standby: %s", new.trouble or "the two clusters are in touch again")
         return True
 
-    def _review(self, other_zone: str) -> list[str]:
+    def _review(self) -> list[str]:
         """Return why jobs would run differently here."""
         if time.monotonic() >= self._review_at:
             self._review_at = time.monotonic() + REVIEW
             jobs = [job.value for job in self._mirror.jobs.values()]
-            self._unfit = rules.unfit(jobs, self._nodes(), local_zone(), other_zone)
+            self._unfit = rules.unfit(jobs, self._nodes())
         return self._unfit

@@ -121,18 +121,12 @@ def _taken_over(mine: Pairing, now: int) -> Pairing:
     )
 
 
-def unfit(jobs: Collection[Job], nodes: Sequence[Member], zone: str, other_zone: str) -> list[str]:
-    """Return why jobs would not run on these nodes as they do in the other cluster. The zones are the servers'."""
-    candidates, problems = Candidates(nodes), list[str]()
-    enabled = [job for job in jobs if not (job.disabled or job.shadow)]
-    if homeless := sorted(job.name for job in enabled if not job.external and not _has_node(candidates, job)):
-        problems.append(f"no node here has the tags and the executor of {first_names(homeless)}")
-    if zone != other_zone and (local := sorted(job.name for job in enabled if not (job.timezone or job.parents))):
-        problems.append(
-            f"the servers' time zone is {zone} here and {other_zone} there: set TZ alike, or give a timezone to "
-            f"{first_names(local)}"
-        )
-    return problems
+def unfit(jobs: Collection[Job], nodes: Sequence[Member]) -> list[str]:
+    """Return why jobs would not run on these nodes as they do in the other cluster."""
+    candidates = Candidates(nodes)
+    running = (job for job in jobs if not (job.disabled or job.shadow or job.external))
+    homeless = sorted(job.name for job in running if not _has_node(candidates, job))
+    return [f"no node here has the tags and the executor of {first_names(homeless)}"] if homeless else []
 
 
 def _has_node(candidates: Candidates, job: Job) -> bool:

@@ -53,6 +53,8 @@ class ClusterNode:
         """See `forked.start`."""
         self.clock: WallClock | None = None
         """The node's own clock, if tests set it."""
+        self.environment: dict[str, str] = {}
+        """Further variables of the agent."""
         self._process: forked.Process | None = None
 
     @property
@@ -85,6 +87,7 @@ class ClusterNode:
             command += ["--allow-unencrypted", "--allow-unauthenticated"][: 1 + self.server]
         environment = {name: value for name, value in os.environ.items() if not name.startswith("DKRON")}
         environment |= {} if self.clock is None else self.clock.environment
+        environment |= self.environment
         self._process = forked.start(command, environment, self.folder / "log", space=self._space, fork=self.fork)
 
     @property

@@ -61,6 +61,7 @@ KINDS: Final = {
         causes=("disk",),
         few=1,
     ),
+    "host-zone": FaultKind("The time zone of {node} has changed", "The time zone of several nodes has changed"),
     "job-dir": FaultKind(
         "{node} can't apply its job directory",
         "Several servers can't apply their job directories",
@@ -101,6 +102,11 @@ KINDS: Final = {
         "The node {node} is alive, but can't be reached",
         "Several nodes are alive, but can't be reached",
         "Without a connection, a node gets no runs. Check the firewall, its rpc-port and the certificates of both ends",
+    ),
+    "zone": FaultKind(
+        "{node} has another time zone than the cluster",
+        "Several servers have another time zone than the cluster",
+        few=1,
     ),
 }
 """By the part of the alarm's name before the slash. Other kinds that a node tells are left out."""

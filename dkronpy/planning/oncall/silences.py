@@ -10,6 +10,7 @@ from dkronpy.model.silence import Silence
 from dkronpy.planning.exclusions import blackout_spans
 from dkronpy.schedule import ScheduleError
 from dkronpy.schedule.spans import Spans
+from dkronpy.schedule.zones import Zone, default_zone
 
 
 def silent_until(silence: Silence, now: int) -> int | None:
@@ -43,16 +44,19 @@ def silencing(silences: Iterable[Silence], job: str, nodes: Sequence[str], chann
 
 def quiet_until(times: tuple[Blackout, ...], now: int) -> int:
     """Return when (ns) the current one of these times ends; 0 if there is none now."""
-    return max((until for span in _spans(times) if (until := span.until(now)) is not None), default=0)
+    return max((until for span in _spans(times, default_zone()) if (until := span.until(now)) is not None), default=0)
 
 
 def next_quiet(times: tuple[Blackout, ...], now: int) -> int | None:
     """Return when (ns) the next one of these times begins; None if none does."""
-    return min((start for span in _spans(times) if (start := span.change(now)) is not None), default=None)
+    return min(
+        (start for span in _spans(times, default_zone()) if (start := span.change(now)) is not None), default=None
+    )
 
 
 @functools.lru_cache(maxsize=1024)
-def _spans(times: tuple[Blackout, ...]) -> tuple[Spans, ...]:
+def _spans(times: tuple[Blackout, ...], _default: Zone) -> tuple[Spans, ...]:
+    """Return the spans of the times, which are cached for each default zone."""
     try:
         return blackout_spans(times, "")
     except ScheduleError:  # checked when it was written, perhaps by a newer version

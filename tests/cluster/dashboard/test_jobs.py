@@ -69,7 +69,7 @@ def test_times_are_on_the_jobs_clock_and_say_so(dashboard: Dashboard) -> None:
         browser.find("td", "New York")
         dashboard.open("/jobs/zone-none")
         zone = dashboard.server.call("GET", "/v1/whoami")["timezone"]
-        browser.shows(f"{zone}, the server’s", f"03:00:00 {zone.rpartition('/')[2].replace('_', ' ')}")
+        browser.shows(f"{zone}, the cluster’s", f"03:00:00 {zone.rpartition('/')[2].replace('_', ' ')}")
     finally:
         browser.click('select option[value="viewer"]')
 

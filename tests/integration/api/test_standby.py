@@ -114,6 +114,15 @@ async def test_the_copy_has_what_jobs_need_and_follows_deletions(regions: Region
     assert [edit.job is None for edit in await west.catalog.jobs.edits("z")] == [False, True, False]
 
 
+async def test_the_copy_has_the_time_zone_whatever_its_own_host_has(regions: Regions) -> None:
+    await regions.east.catalog.zones.begin("Asia/Tokyo", server="n1")
+    await regions.west.catalog.zones.begin("Europe/Berlin", server="n1")
+    assert await regions.copy() == Copied()
+    zone = regions.west.mirror.zone
+    assert zone is not None
+    assert (zone.name, zone.follows) == ("Asia/Tokyo", "")
+
+
 async def test_earlier_releases_find_the_copy_of_a_shadow_disabled(regions: Regions) -> None:
     await regions.send("POST", "/v1/jobs", job("a", shadow=True))
     assert json.loads((await regions.bulletin()).records["jobs/a"])["disabled"] is True

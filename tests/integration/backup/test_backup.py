@@ -17,6 +17,7 @@ from dkronpy.history.contract import AuditQuery, History, Query
 from dkronpy.history.sqlite.history import SqliteHistory
 from dkronpy.history.store.history import StoreHistory
 from dkronpy.model.activity import AuditEntry
+from dkronpy.model.cluster_zone import ClusterZone, ZonePeriod
 from dkronpy.model.credentials import Link, LinkSecret, WebSession
 from dkronpy.model.execution import Execution, Origin, OutputChunk, State, Trigger
 from dkronpy.model.figures import Figures, JobFigures
@@ -177,6 +178,21 @@ async def test_backup_and_restore_between_all_stores(tmp_path: Path, source: str
         assert len(await held(store)) == len(VALUES) - 1
         assert len((await history.query(Query())).executions) == len(KEPT)
         assert await history.figures() == [FIGURES]
+
+
+async def test_fires_count_in_the_clusters_zone_and_a_restore_keeps_it(tmp_path: Path) -> None:
+    zone, path = ClusterZone((ZonePeriod("Asia/Kathmandu"),), follows="n1"), tmp_path / "backup"
+    job = Job("hourly", T - SECOND, schedule="0 * * * *", executor="shell")
+    undecided = (T // (3600 * SECOND) + 1) * 3600 * SECOND + 900 * SECOND
+    async with opened("memory", tmp_path / "one") as (store, history):
+        values = {KEYS.zone(): zone, KEYS.job("hourly"): job, KEYS.cursor(): Cursor(T)}
+        await store.commit([], [Put(key, encode(value)) for key, value in values.items()])
+        await history.write([ran("hourly", undecided)], [])
+        await saved(path, store, history)
+    async with opened("memory", tmp_path / "two") as (store, history):
+        await restore(path, store, history, KEYS, overwrite=False, progress=lambda _: None)
+        assert not (await history.query(Query())).executions
+        assert (await held(store))[KEYS.zone()] == encode(zone.pinned)
 
 
 async def test_the_record_of_acts_is_whole(tmp_path: Path) -> None:

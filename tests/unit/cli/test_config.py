@@ -60,7 +60,7 @@ def test_import(dkron: Dkron, server: FakeServer, directory: Path) -> None:
     server.on("PUT", "/v1/groups/db", {})
     told = dkron("import", "dsari", str(directory), "--dry-run", "--format", "json")
     assert {job["name"]: [change["kind"] for change in job["changes"]] for job in json.loads(told.out)} == {
-        "nightly-report": ["name", "target"],
+        "nightly-report": ["name", "target", "zone"],
         "long": ["target"],
     }
     assert "jobs.long.tiemout: is an unknown key" in told.err

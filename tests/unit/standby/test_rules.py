@@ -23,7 +23,7 @@ SILENT, REFUSED = Setback("no answer", silent=True), Setback("wrong token")
 
 
 def bulletin(pairing: Pairing, decided: tuple[int, str] = (7, "b")) -> Bulletin:
-    return Bulletin(Stance.of(pairing), pairing.standby and not pairing.pending, decided, NOW, "UTC")
+    return Bulletin(Stance.of(pairing), pairing.standby and not pairing.pending, decided, NOW)
 
 
 def test_a_planned_switch_waits_until_the_other_leader_has_stopped() -> None:
@@ -150,5 +150,4 @@ def test_jobs_that_would_run_differently_are_named() -> None:
         Job("off", tags={"role": "db"}, disabled=True),
         Job("shadow", tags={"role": "db"}, shadow=True),
     ]
-    assert rules.unfit(jobs, nodes, "UTC", "UTC") == ["no node here has the tags and the executor of db"]
-    assert rules.unfit(jobs, nodes, "UTC", "Asia/Tokyo")[1].endswith("give a timezone to db")
+    assert rules.unfit(jobs, nodes) == ["no node here has the tags and the executor of db"]

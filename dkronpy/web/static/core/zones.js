@@ -1,11 +1,11 @@
-// The time zones of the server and of jobs that are only known by name.
+// The time zones of the cluster and of jobs that are only known by name.
 import { computed, effect, signal } from '../lib.js';
 import { get } from './api.js';
 import { clock } from './prefs.js';
 import { route } from './router.js';
 import { who } from './session.js';
 
-/** The server's zone, in which jobs without one of their own run. */
+/** The cluster's zone, in which jobs without one of their own run. */
 export const serverZone = computed(() => who.value?.timezone ?? 'UTC');
 
 const zones = signal({});

@@ -11,7 +11,7 @@ const DAY = 24 * 60; // minutes
 
 export function Exclusions({ form }) {
   return html`<div class="stack">
-    ${hasParents(form.draft) && html`<div class="fields"><${Field} form=${form} field=${{ path: 'timezone', label: 'Time zone', kind: 'zone', empty: '', placeholder: 'server’s', help: 'For calendars without one of their own.' }} /></div>`}
+    ${hasParents(form.draft) && html`<div class="fields"><${Field} form=${form} field=${{ path: 'timezone', label: 'Time zone', kind: 'zone', empty: '', placeholder: 'cluster’s', help: 'For calendars without one of their own.' }} /></div>`}
     <${Names} form=${form} path="calendars" kind="calendar" label="Calendars" one="Calendar" help="The job doesn’t run at times that a calendar covers. Cluster-wide calendars always apply." />
     <div class="rows-part"><h3>Blackouts</h3>
       <${Blackouts} form=${form} path="blackouts" one="Blackout" help="Times when only this job doesn’t run." /></div>
@@ -68,5 +68,5 @@ function Blackout({ form, path, blackout }) {
       field('schedule', { label: 'Starts', kind: 'text', mono: true, empty: '', help: 'A schedule, such as 0 0 22 * * FRI.' }),
       field('duration', { label: 'Duration', kind: 'text', empty: '', help: 'How long, such as 8h.' }),
     ]}
-    ${kind !== 'once' && field('timezone', { label: 'Time zone', kind: 'zone', empty: '', placeholder: form.draft.timezone || 'server’s' })}`;
+    ${kind !== 'once' && field('timezone', { label: 'Time zone', kind: 'zone', empty: '', placeholder: form.draft.timezone || 'cluster’s' })}`;
 }

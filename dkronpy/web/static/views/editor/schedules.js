@@ -27,7 +27,7 @@ function Further({ form, path, entry }) {
   const words = useWords(form.draft, entry.schedule, entry.timezone || form.draft.timezone);
   return html`
     <${Field} form=${form} field=${{ path: `${path}.schedule`, label: 'Schedule', kind: 'text', mono: true, empty: '', required: true, also: words.wrong('schedule') }} />
-    <${Field} form=${form} field=${{ path: `${path}.timezone`, label: 'Time zone', kind: 'zone', empty: '', placeholder: form.draft.timezone || 'server’s', also: words.wrong('timezone') }} />
+    <${Field} form=${form} field=${{ path: `${path}.timezone`, label: 'Time zone', kind: 'zone', empty: '', placeholder: form.draft.timezone || 'cluster’s', also: words.wrong('timezone') }} />
     <${Words} words=${words} />
     <${Environment} form=${form} path="${path}.env" />`;
 }

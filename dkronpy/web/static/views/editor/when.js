@@ -53,7 +53,7 @@ function Schedule({ form }) {
         title: 'A crontab line (30 2 * * *), @every 10m, @daily, H H * * *, @at TIME, or an iCalendar rule.',
       }} />
       <${Field} form=${form} field=${{
-        path: 'timezone', label: several ? 'Time zone of schedule 1' : 'Time zone', kind: 'zone', empty: '', placeholder: 'server’s', also: words.wrong('timezone'),
+        path: 'timezone', label: several ? 'Time zone of schedule 1' : 'Time zone', kind: 'zone', empty: '', placeholder: 'cluster’s', also: words.wrong('timezone'),
       }} />
       <${Words} words=${words} />
     </div>`;

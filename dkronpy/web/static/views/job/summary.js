@@ -65,7 +65,7 @@ function JobFacts({ job }) {
   return html`<${Facts} facts=${[
     ['Title', job.displayname.length > LONG_TITLE && job.displayname],
     ['Schedule', html`<${ScheduleText} job=${job} />`],
-    ['Time zone', job.timezone || (fires && `${homeOf(job)}, the server’s`)],
+    ['Time zone', job.timezone || (fires && `${homeOf(job)}, the cluster’s`)],
     ['After', job.depends_on && `${job.depends_on.require} of ${job.depends_on.parents.map((parent) => `${parent.job} (${parent.on})`).join(', ')}, within ${job.depends_on.window}`],
     ['Executor', elsewhere ? 'none: the job runs elsewhere, and its hosts report it' : job.executor !== 'shell' && job.executor],
     [TITLES[job.executor] ?? 'Options', !elsewhere && html`<${Command} job=${job} />`],

@@ -1,0 +1,48 @@
+"""Writes the cluster's time zone."""
+
+from __future__ import annotations
+
+from dkronpy.catalog.writing import Writer
+from dkronpy.model.activity import Action, ObjectKind
+from dkronpy.model.cluster_zone import ClusterZone, ZonePeriod
+from dkronpy.schedule.zone_names import rule_of
+from dkronpy.schedule.zones import default_zone
+from dkronpy.store.contract import Put
+
+
+class ClusterZones(Writer):
+    async def begin(self, name: str, *, server: str) -> None:
+        """Record the zone of a server's host as the cluster's, unless it has one."""
+        await self._update(self._keys.zone, None, lambda old: old or _first(name, server))
+
+    async def pin(self) -> None:
+        """Keep the zone from following a host."""
+        await self._update(self._keys.zone, None, lambda old: old and old.pinned)
+
+    async def follow(self, name: str, *, server: str) -> bool:
+        """Change to the new zone of a server's host, if the cluster follows that one. Return whether it has changed."""
+        by = f"the host of {server}"
+
+        def make(old: ClusterZone | None) -> ClusterZone | None:
+            if old is None or old.follows != server or old.name == name:
+                return old
+            return old.changed(name, rule_of(name), self._now(), by=by)
+
+        old, new = await self._update(self._keys.zone, None, make, lambda _, __: self._changed(name, by))
+        return old != new
+
+    async def choose(self, name: str, *, by: str) -> None:
+        """Change to a zone, and keep it whatever the hosts have."""
+
+        def make(old: ClusterZone | None) -> ClusterZone:
+            current = (old or _first(default_zone().name, "")).pinned
+            return current if current.name == name else current.changed(name, rule_of(name), self._now(), by=by)
+
+        await self._update(self._keys.zone, None, make, lambda _, __: self._changed(name, by))
+
+    def _changed(self, name: str, by: str) -> Put:
+        return self._audit(by, Action.CHANGED, ObjectKind.SETTINGS, detail=f"timezone: {name}")
+
+
+def _first(name: str, server: str) -> ClusterZone:
+    return ClusterZone((ZonePeriod(name, rule_of(name)),), server)

@@ -1,0 +1,108 @@
+"""How servers keep the cluster's time zone, and what they say about their own."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator
+from importlib import resources
+from pathlib import Path
+
+import pytest
+
+from dkronpy.agent import zones
+from dkronpy.agent.watchdog.node_faults import node_faults
+from dkronpy.agent.zones import HostZone, ZoneKeeper
+from dkronpy.catalog.cluster_zone import ClusterZones
+from dkronpy.catalog.keys import encode
+from dkronpy.catalog.mirror import Mirror
+from dkronpy.model.cluster_zone import TAG, ClusterZone
+from dkronpy.model.member import Member
+from dkronpy.model.records import Epoch
+from dkronpy.model.units import DAY
+from dkronpy.schedule.zones import default_zone
+from dkronpy.store.contract import Put, Store
+from tests.support.memory_store import MemoryData
+from tests.unit.catalog.server import KEYS, server
+
+BERLIN, TOKYO = "Europe/Berlin", "Asia/Tokyo"
+
+
+class Servers:
+    """Servers on one store, of which n1 leads."""
+
+    def __init__(self, store: Store, mirror: Mirror, patch: pytest.MonkeyPatch) -> None:
+        self.store = store
+        self.mirror = mirror
+        self.zones = ClusterZones(store, mirror, lambda: DAY)
+        self.nodes: list[Member] = []
+        self._patch = patch
+
+    async def start(self, name: str, timezone: str) -> ZoneKeeper:
+        self._patch.setattr(zones, "local_zone", lambda: timezone)
+        keeper = ZoneKeeper(name, self.mirror, self.zones, lambda: self.nodes)
+        await keeper.record()
+        return keeper
+
+
+@pytest.fixture
+async def servers(monkeypatch: pytest.MonkeyPatch) -> AsyncGenerator[Servers]:
+    async with server(MemoryData()) as (store, mirror, _):
+        await mirror.reached(await store.commit([], [Put(KEYS.epoch(), encode(Epoch(1, "n1", 0)))]))
+        yield Servers(store, mirror, monkeypatch)
+
+
+async def test_the_leader_records_its_zone_and_others_are_named(servers: Servers) -> None:
+    assert (await servers.start("n2", TOKYO)).warnings() == []
+    assert servers.mirror.zone is None
+    tags = {"n2": {TAG: TOKYO}, "paris": {TAG: "Europe/Paris"}, "old": {}}
+    servers.nodes = [Member(name, "", 0, {"server": "true", **more}) for name, more in tags.items()]
+    (warning,) = (await servers.start("n1", BERLIN)).warnings()
+    assert warning.startswith("n2 has the time zone Asia/Tokyo")
+    faults = (await servers.start("n2", TOKYO)).faults()
+    assert "restart it with TZ=Europe/Berlin" in node_faults({"n2": {"zone": faults}}, (), ())["zone/n2"].text
+    assert default_zone().name == BERLIN
+
+
+async def test_a_single_server_takes_the_cluster_along(servers: Servers, caplog: pytest.LogCaptureFixture) -> None:
+    await servers.start("n1", BERLIN)
+    assert (await servers.start("n1", TOKYO)).warnings() == []
+    assert default_zone().name == TOKYO
+    assert "has changed from Europe/Berlin to Asia/Tokyo" in caplog.text
+    assert [entry.value.detail for entry in servers.mirror.activity.values()] == ["timezone: Asia/Tokyo"]
+
+
+@pytest.mark.parametrize("event", ["a server joins", "a server of 0.2.0 joins", "somebody sets the zone"])
+async def test_the_zone_stops_following_the_host(servers: Servers, event: str) -> None:
+    keeper = await servers.start("n1", BERLIN)
+    if event == "a server joins":
+        await servers.start("n2", BERLIN)
+    elif event == "somebody sets the zone":
+        await servers.zones.choose(BERLIN, by="ops")
+    else:
+        servers.nodes = [Member("n2", "", 0, {"server": "true"})]
+        await keeper.record()
+        servers.nodes = []
+    assert len((await servers.start("n1", TOKYO)).warnings()) == 1
+    assert default_zone().name == BERLIN
+
+
+async def test_a_server_that_lacks_the_zone_says_so(servers: Servers) -> None:
+    written = await servers.store.commit([], [Put(KEYS.zone(), encode(ClusterZone.named("Europe/Atlantis")))])
+    await servers.mirror.reached(written)
+    assert "update its package tzdata" in (await servers.start("n2", BERLIN)).faults()[0]
+
+
+def test_a_change_of_the_hosts_zone_is_a_fault(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    files, host = (tmp_path / "localtime", tmp_path / "timezone"), HostZone()
+    monkeypatch.delenv("TZ", raising=False)
+    for module in ("agent", "schedule"):
+        monkeypatch.setattr(f"dkronpy.{module}.zones.HOST_FILES", files)
+
+    def faults_with(name: str) -> list[str]:
+        files[0].write_bytes(resources.files("tzdata.zoneinfo").joinpath(name).read_bytes())
+        host.check()
+        return host.faults
+
+    assert faults_with(BERLIN) == faults_with("Europe/Paris") == []
+    alarm = node_faults({"a1": {"host-zone": faults_with(TOKYO)}}, (), ())["host-zone/a1"]
+    assert "has changed from Europe/Berlin to Asia/Tokyo" in alarm.text
+    assert faults_with(BERLIN) == []
