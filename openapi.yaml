@@ -4896,6 +4896,8 @@ components:
           enum: [plain, sha256, sha512]
           default: sha512
           description: 'How the password is proved. plain sends it: use TLS, too.'
+        idempotent: {type: string, x-type: boolean, default: 'true', description: Lets the broker drop a message that the run has to send
+            again. Some brokers don't allow it.}
         debug: {type: string, x-type: boolean, description: Adds the log of the connection to the output.}
         tlsInsecureSkipVerify: {type: string, x-type: boolean, description: Accepts any certificate of a broker.}
         tlsCertificateFile: {type: string, x-type: text, description: A PEM file with the client certificate.}

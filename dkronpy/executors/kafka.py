@@ -39,6 +39,9 @@ class KafkaOptions(PublisherOptions, frozen=True, kw_only=True):
     mechanism: Annotated[
         Literal["plain", "sha256", "sha512"], "How the password is proved. plain sends it: use TLS, too."
     ] = msgspec.field(name="saslMechanism", default="sha512")
+    idempotent: Annotated[
+        bool, "Lets the broker drop a message that the run has to send again. Some brokers don't allow it."
+    ] = True
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -54,10 +57,13 @@ class Kafka(Publisher[KafkaOptions]):
     async def send(self) -> None:
         from aiokafka.errors import (
             BrokerResponseError,
+            ClusterAuthorizationFailedError,
             KafkaError,
             MessageSizeTooLargeError,
+            TopicAuthorizationFailedError,
             UnknownError,
             UnknownTopicOrPartitionError,
+            UnsupportedForMessageFormatError,
         )
 
         options = self.options
@@ -76,8 +82,14 @@ class Kafka(Publisher[KafkaOptions]):
             raise Failed(f"Kafka has no topic {options.topic}") from None
         except MessageSizeTooLargeError:
             raise Failed(f"the message is too large for topic {options.topic}") from None
+        except TopicAuthorizationFailedError:
+            raise Failed(f"Kafka refused the message: the user may not write to topic {options.topic}") from None
         except KafkaError as error:
-            if isinstance(error, BrokerResponseError) and not isinstance(error, UnknownError):
+            if options.idempotent and isinstance(
+                error, ClusterAuthorizationFailedError | UnsupportedForMessageFormatError
+            ):
+                raise _not_idempotent(error) from None
+            if isinstance(error, BrokerResponseError) and not (error.retriable or isinstance(error, UnknownError)):
                 raise Failed(f"Kafka refused the message: {_said(error)}") from None
             raise Failed(f"Kafka failed ({_said(error)}): {self.known}") from None
         except asyncio.CancelledError:
@@ -93,7 +105,8 @@ class Kafka(Publisher[KafkaOptions]):
         options = self.options
         producer = AIOKafkaProducer(
             bootstrap_servers=broker,
-            enable_idempotence=True,  # the client sends again what is not confirmed
+            acks="all",
+            enable_idempotence=options.idempotent,  # either way, the client sends again what is not confirmed
             max_request_size=_ANY_SIZE,
             request_timeout_ms=self.patience * 1000,
             retry_backoff_ms=500,
@@ -110,10 +123,12 @@ class Kafka(Publisher[KafkaOptions]):
                 await producer.start()
         except (KafkaError, TimeoutError) as error:
             await producer.stop()
+            nodes: Any = producer.client.cluster.brokers()
             if isinstance(error, KafkaError):
+                if nodes and options.idempotent:  # it was connected, and has only asked for a producer's id since
+                    raise _not_idempotent(error) from None
                 raise complaints.last or ConnectionError(_said(error)) from None
             problem = complaints.last or error
-            nodes: Any = producer.client.cluster.brokers()
             if others := ", ".join(join_host_port(node.host, node.port) for node in nodes):
                 problem = ConnectionError(f"it answers, but leads to {others}: {reason(problem)}")
             raise problem from None
@@ -147,6 +162,13 @@ class _Complaints(logging.Handler):
                     self.last = ConnectionError(_said(error))
                 case _:
                     pass
+
+
+def _not_idempotent(error: KafkaError) -> Failed:
+    return Failed(
+        f"Kafka refused an idempotent producer ({type(error).__name__}): "
+        "give the user the rights Write and IdempotentWrite, or set idempotent to false"
+    )
 
 
 def _said(error: KafkaError) -> str:

@@ -51,7 +51,7 @@ class Broker(Server):
 
 
 class Kafka(Broker):
-    """One broker that is also the controller. Its secure port needs a login."""
+    """One broker that is also the controller. Its secure port needs a login. The user `guest` has no rights."""
 
     label = "kafka"
 
@@ -82,8 +82,11 @@ class Kafka(Broker):
             ssl.keystore.location={keystore}
             log.dirs={self.folder}/data
             auto.create.topics.enable=false
+            authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+            super.users=User:ANONYMOUS;User:{USER}
         """)
         users = [f"--add-scram=SCRAM-SHA-{bits}=[name={USER},password={PASSWORD}]" for bits in (256, 512)]
+        users.append(f"--add-scram=SCRAM-SHA-512=[name=guest,password={PASSWORD}]")
         format = ["kafka", "kafka.tools.StorageTool", "format", "-t", "dkronpy", "-c", str(settings), *users]
         subprocess.run(format, check=True, stdout=subprocess.DEVNULL)
         return ["kafka", "kafka.Kafka", str(settings)]

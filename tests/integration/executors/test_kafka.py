@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 import pytest
-from aiokafka import AIOKafkaConsumer
+from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
 from aiokafka.admin import AIOKafkaAdminClient, NewTopic
 
 from dkronpy.executors import Failed
@@ -87,6 +87,38 @@ async def test_refused_messages(run, kafka, monkeypatch, config, message):
     with pytest.raises(Failed) as failed:
         await run("kafka", brokerAddress=kafka.address, **config)
     assert str(failed.value) == message
+
+
+async def test_a_broker_that_refuses_an_idempotent_producer(run, kafka):
+    secure = {"brokerAddress": kafka.secure, "topic": "one", "tlsEnable": "true", "tlsInsecureSkipVerify": "true"}
+    guest = secure | {"saslUsername": "guest", "saslPassword": PASSWORD}
+    with pytest.raises(Failed, match=r"Kafka refused an idempotent producer \(.*\): .* set idempotent to false"):
+        await run("kafka", **guest)
+    with pytest.raises(Failed, match="Kafka refused the message: the user may not write to topic one"):
+        await run("kafka", **guest, idempotent="false")
+
+
+async def test_a_producer_that_is_not_idempotent_waits_for_all_replicas(run, kafka, monkeypatch):
+    asked = []
+
+    def noted(**options):
+        asked.append(options["acks"])
+        return AIOKafkaProducer(**options)
+
+    monkeypatch.setattr("aiokafka.AIOKafkaProducer", noted)
+    await run("kafka", brokerAddress=kafka.address, topic="one", message="plain", idempotent="false")
+    assert (await received(kafka))[-1].value == b"plain"
+    assert asked == ["all"]
+
+
+async def test_an_unknown_outcome_without_idempotence(run, kafka, monkeypatch):
+    monkeypatch.setattr(Publisher, "patience", 1)
+    when_sending(monkeypatch, kafka.pause, kafka.resume)
+    try:
+        with pytest.raises(Failed, match="the message may have arrived"):
+            await run("kafka", brokerAddress=kafka.address, topic="one", idempotent="false")
+    finally:
+        kafka.resume()
 
 
 async def test_unreachable_brokers(run, kafka, monkeypatch, closed_port):
