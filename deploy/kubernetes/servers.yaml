@@ -16,10 +16,13 @@ spec:
     matchLabels: *labels
   template:
     metadata:
-      labels: *labels
+      labels:
+        app.kubernetes.io/name: dkron
+        app.kubernetes.io/component: server
+        job: dkron # Prometheus copies it to the metrics, where deploy/prometheus/alerts.yml expects it
       annotations:
         prometheus.io/scrape: "true"
-        prometheus.io/port: "8080"
+        prometheus.io/port: "8947"
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -78,6 +81,10 @@ spec:
             - {name: DKRON_ADVERTISE_ADDR, value: "$(POD_IP)"}
             - {name: DKRON_HTTP_ADDR, value: "0.0.0.0:8080"}
             - {name: DKRON_HTTP_TOKEN_FILE, value: /etc/dkron-tokens/tokens}
+            # Annotations can't carry a token, so every pod may read the metrics on this port. No Service leads to it.
+            - {name: DKRON_METRICS_ADDR, value: "0.0.0.0:8947"}
+            # The alerts about single jobs need "true", which shows their names. See "Prometheus" in docs/deployment.md.
+            - {name: DKRON_METRICS_ADDR_JOBS, value: "false"}
             - {name: DKRON_RETRY_JOIN, value: dkron-servers}
             - {name: DKRON_RETRY_INTERVAL, value: 5s}
             - {name: DKRON_LOG_FORMAT, value: json}
@@ -85,6 +92,7 @@ spec:
               valueFrom: {secretKeyRef: {name: dkron, key: encrypt}}
           ports:
             - {name: http, containerPort: 8080}
+            - {name: metrics, containerPort: 8947}
             - {name: gossip-tcp, containerPort: 8946, protocol: TCP}
             - {name: gossip-udp, containerPort: 8946, protocol: UDP}
             - {name: rpc, containerPort: 6868}

@@ -36,6 +36,7 @@ from dkronpy.agent.watchdog import inquiry, standstill
 from dkronpy.agent.watchdog.watchdog import Watchdog
 from dkronpy.agent.zones import HostZone
 from dkronpy.api.context import Keyring
+from dkronpy.api.monitoring import metrics_app
 from dkronpy.api.waiting import waiting_app
 from dkronpy.catalog.mirror import ForeignValue
 from dkronpy.config import ConfigError, Loaded, Settings, changes, reloaded
@@ -266,6 +267,8 @@ class Agent:
             except ScheduleError as error:
                 raise StartError(str(error)) from error
             ports.append((settings.http_host, settings.http_port, "HTTP (http-addr)"))
+            if settings.metrics_addr is not None:
+                ports.append((settings.metrics_addr.host, settings.metrics_addr.port, "metrics (metrics-addr)"))
         for host, port, what in ports:
             check_port(host, port, what)
         dialer = Dialer(await stack.enter_async_context(open_session()), self._certificates.rpc)
@@ -357,6 +360,9 @@ class Agent:
         leading = needed(group, server.lead(), "leading", asked=self._stop.is_set)
         api = server.api(self, lambda: self._health.issues, self._warnings)
         await listen(listeners, api, settings.http_host, settings.http_port, self._certificates.api)
+        if (address := settings.metrics_addr) is not None:
+            scraped = metrics_app(self._metrics, jobs=settings.metrics_addr_jobs)
+            await listen(listeners, scraped, address.host, address.port)
         url = f"{settings.http_scheme}://{settings.http_addr}"
         log.info("dkron %s serves %s, data in %s", __version__, url, settings.data_dir)
         await self._until_stopped()

@@ -159,8 +159,11 @@ class HealthRoutes:
 
 
 class MetricsRoutes:
-    def __init__(self, metrics: Metrics) -> None:
+    """Without `jobs`, it leaves out all that names a job."""
+
+    def __init__(self, metrics: Metrics, *, jobs: bool = True) -> None:
         self._metrics = metrics
+        self._jobs = jobs
         self._writing = asyncio.Lock()
 
     def routes(self) -> list[web.RouteDef]:
@@ -171,9 +174,9 @@ class MetricsRoutes:
         """Return all metrics. They are collected in the event loop, which owns the data, and formatted in a thread,
         because that takes longer."""
         async with self._writing:
-            metrics, lead = self._metrics, self._metrics.lead
+            metrics, lead = self._metrics, self._metrics.lead if self._jobs else None
             begun = time.perf_counter()
-            families = list(metrics.registry.collect())
+            families = [family for family in metrics.registry.collect() if self._jobs or not _names_jobs(family)]
             rows = None if lead is None else (lead.rows(), lead.running())
 
             def written() -> bytes:
@@ -185,6 +188,17 @@ class MetricsRoutes:
 
             body = await asyncio.to_thread(written)
         return web.Response(body=body, headers={"Content-Type": CONTENT_TYPE_LATEST})
+
+
+def metrics_app(metrics: Metrics, *, jobs: bool) -> web.Application:
+    """Return the application of `metrics-addr`, which asks nobody for a token."""
+    app = web.Application()
+    app.add_routes(MetricsRoutes(metrics, jobs=jobs).routes())
+    return app
+
+
+def _names_jobs(family: Metric) -> bool:
+    return any("job_name" in sample.labels for sample in family.samples)
 
 
 class _Collected(Collector):

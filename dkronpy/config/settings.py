@@ -41,6 +41,7 @@ if TYPE_CHECKING:
 HTTP_PORT = 8080
 GOSSIP_PORT = 8946
 RPC_PORT = 6868
+METRICS_PORT = 8947
 STATSD_PORT = 8125
 MIN_ETCD_QUOTA = parse_size("1GB")
 """The log of the history may take 256 MB, and old revisions as much again."""
@@ -486,6 +487,21 @@ class Settings(SignInSettings, NotificationSettings):
         ),
     ] = ""
 
+    metrics_addr: Annotated[
+        Address | None,
+        values.optional_address(METRICS_PORT),
+        About(
+            Group.METRICS,
+            "ADDR",
+            "also serve a server's /metrics here, without a token or TLS, and without those of single jobs; "
+            "the default port is 8947",
+        ),
+    ] = None
+    metrics_addr_jobs: Annotated[
+        bool,
+        values.switch,
+        About(Group.METRICS, "", "show the metrics of single jobs at metrics-addr, and so their names"),
+    ] = False
     metrics_quantiles: Annotated[
         tuple[float, ...],
         values.quantiles,

@@ -150,6 +150,13 @@ def address(default_port: int) -> BeforeValidator:
     return BeforeValidator(lambda value: parse_address(value, default_port) if isinstance(value, str) else value)
 
 
+def optional_address(default_port: int) -> BeforeValidator:
+    """Parse an address to listen on; an empty text means none."""
+    return BeforeValidator(
+        lambda value: None if value == "" else parse_address(value, default_port) if isinstance(value, str) else value
+    )
+
+
 def peer(value: str, default_port: int) -> Address:
     """Return the address of another node. Raises ValueError if no node can be reached there."""
     if is_line(value):  # it may hold a secret

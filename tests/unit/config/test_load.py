@@ -893,6 +893,7 @@ def test_kinds():
         "allow-unauthenticated",
         "allow-unencrypted",
         "rpc-tls-optional",
+        "metrics-addr-jobs",
         "metrics-dsari-names",
     }
 
