@@ -219,9 +219,9 @@ groups:
             It gets no runs, and those that were on it are lost unless it comes back in time. Check its machine and its
             network. If it is gone for good, the cluster forgets it after a day.
 
-      # The other alarms have an alert of their own here.
+      # The alarms that are left out have an alert of their own here. The alerts for disks and certificates only see servers.
       - alert: DkronAlarm
-        expr: dkron:alarm_seconds{alarm=~"fires|switch|untagged|(server|channel|standby)/.+"} >= 0
+        expr: dkron:alarm_seconds{alarm!~"history|pause|scheduling|(node|clock|node-clock)(/.+)?"} >= 0
         labels: {severity: '{{ if match "^(fires|switch|server/.+)$" $labels.alarm }}critical{{ else }}warning{{ end }}'}
         annotations:
           summary: The cluster has raised the alarm {{ $labels.alarm }}

@@ -376,7 +376,8 @@ tests:
     input_series:
       - {series: 'dkron_jobs_in_outage{job="dkron", instance="server-1:8080"}', values: 0x3}
       - {series: 'dkron_alarm_seconds{job="dkron", instance="server-1:8080", alarm="fires"}', values: _ 0 60}
-      - {series: 'dkron_alarm_seconds{job="dkron", instance="server-1:8080", alarm="disk/n1"}', values: 0 60 120}
+      - {series: 'dkron_alarm_seconds{job="dkron", instance="server-1:8080", alarm="node/n1"}', values: 0 60 120}
+      - {series: 'dkron_alarm_seconds{job="dkron", instance="server-1:8080", alarm="disk/a1"}', values: _ 0 60}
       - {series: 'dkron_alarm_seconds{job="dkron", instance="server-1:8080", alarm="channel/ops"}', values: _ 0 60}
     alert_rule_test:
       - {eval_time: 0m, alertname: DkronAlarm}
@@ -386,6 +387,10 @@ tests:
           - exp_labels: {severity: critical, alarm: fires}
             exp_annotations:
               summary: The cluster has raised the alarm fires
+              description: dkron status says what is wrong, and what to do.
+          - exp_labels: {severity: warning, alarm: disk/a1}
+            exp_annotations:
+              summary: The cluster has raised the alarm disk/a1
               description: dkron status says what is wrong, and what to do.
           - exp_labels: {severity: warning, alarm: channel/ops}
             exp_annotations:

@@ -22,7 +22,7 @@ from kazoo.protocol import serialization as zk
 from kazoo.protocol.states import KazooState
 from kazoo.retry import KazooRetry
 
-from dkronpy.net.hosts import join_host_port
+from dkronpy.net.hosts import join_host_port, split_host_port
 from dkronpy.store.contract import StoreFull, Unavailable
 from dkronpy.store.zookeeper.tree import ROOT
 
@@ -155,10 +155,9 @@ class Session:
 
     async def trouble_at(self, address: str) -> str:
         """Return why a member does not serve clients, or nothing. `srvr` is the command that is allowed by default."""
-        host, _, port = address.rpartition(":")
         try:
             async with asyncio.timeout(self._seconds):
-                reader, writer = await asyncio.open_connection(host.strip("[]"), int(port), ssl=self._tls)
+                reader, writer = await asyncio.open_connection(*split_host_port(address), ssl=self._tls)
                 try:
                     writer.write(b"srvr")
                     status = await reader.readline()
