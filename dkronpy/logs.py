@@ -8,10 +8,14 @@ from __future__ import annotations
 
 import json
 import logging
+import os
 import sys
 import threading
+from concurrent.futures import wait
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
+
+from dkronpy.threads import Threads
 
 if TYPE_CHECKING:
     from types import TracebackType
@@ -88,12 +92,63 @@ class JsonFormatter(_Formatter):
             return json.dumps({key: _text(value) for key, value in content.items()})
 
 
+# ---- A thread writes the lines, so that a reader that has stopped, or a file that hangs, holds up nothing else.
+
+BACKLOG: Final = 20_000
+"""The most lines that wait in memory. Further ones are left out."""
+_AT_EXIT: Final = 2.0
+"""Seconds that a process waits for its last lines."""
+_WRITER: Final = Threads("the log")
+
+
+class _Handler(logging.Handler):
+    """Writes to the descriptor of stderr. A thread that hangs in `sys.stderr` would keep Python from exiting."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._descriptor, self._encoding = sys.stderr.fileno(), sys.stderr.encoding
+        self._left_out = 0
+
+    def emit(self, record: logging.LogRecord) -> None:
+        if _WRITER.waiting >= BACKLOG:
+            self._left_out += 1
+            return
+        if self._left_out:
+            text = f"{self._left_out} lines are missing here: nothing was reading the log"
+            self._left_out = 0
+            self._add(log.makeRecord(log.name, logging.WARNING, "", 0, text, (), None))
+        self._add(record)
+
+    def flush(self) -> None:
+        wait([_WRITER.start(_nothing)], _AT_EXIT)
+
+    def _add(self, record: logging.LogRecord) -> None:
+        _WRITER.start(self._write, f"{self.format(record)}\n".encode(self._encoding, "backslashreplace"))
+
+    def _write(self, line: bytes) -> None:
+        """If this fails, there is no place to say so."""
+        while line:
+            line = line[os.write(self._descriptor, line) :]
+
+
+async def written() -> None:
+    """Wait until all lines so far are in the log."""
+    await _WRITER.run(_nothing)
+
+
+def _nothing() -> None:
+    """Take a turn after the lines that wait."""
+
+
+# ---- Sets up the log.
+
+
 def configure(level: str, fmt: str, node: str) -> None:
     """Log everything to stderr.
 
     `level` is debug, info, warning, error or critical; `fmt` is text or json. Every line carries the `node` name.
     Raises ValueError for an unknown level, KeyError for an unknown format."""
-    handler = logging.StreamHandler(sys.stderr)
+    handler = _Handler()
     handler.setFormatter({"text": TextFormatter, "json": JsonFormatter}[fmt](node))
     set_level(level)
     logging.getLogger().handlers[:] = [handler]

@@ -20,6 +20,7 @@ from dkronpy.logs import FirstFailure
 from dkronpy.model.activity import AuditEntry
 from dkronpy.model.units import SECOND
 from dkronpy.reports.processors.syslog import connected, local_header, send
+from dkronpy.threads import Threads
 
 log = logging.getLogger(__name__)
 
@@ -28,7 +29,9 @@ KEPT: Final = 100_000
 AGAIN: Final = 1.0
 """Seconds until a failed write is repeated."""
 PATIENCE: Final = 10.0
-"""Seconds that a syslog daemon has to take the entries."""
+"""Seconds that a syslog daemon has to take the entries, and until a file that hangs is a fault."""
+_AT_END: Final = 3.0
+"""Seconds that a stopping server has for the entries that are left."""
 _AT_ONCE: Final = 500
 _NOTICE, _WARNING = 10 << 3 | 5, 10 << 3 | 4
 """The facility authpriv, for entries that were allowed and for refusals."""
@@ -44,6 +47,7 @@ class ActivityLog:
         self._node = node
         self._waiting = deque[_Waiting]()
         self._lost = 0
+        self._writer = Threads(f"the activity log {target}")
         self._news = asyncio.Event()
         self.fault: str | None = None
         """Why entries can't be written now."""
@@ -52,7 +56,9 @@ class ActivityLog:
         """Raise StartError if the file can't be written."""
         if self._is_file:
             try:
-                _append(self._target, b"")
+                self._writer.start(_append, self._target, b"").result(PATIENCE)
+            except TimeoutError:
+                log.warning("activity-log: %s does not answer; acts are kept in memory until it does", self._target)
             except OSError as error:
                 raise StartError(f"activity-log: can't write {self._target}: {error.strerror}") from error
 
@@ -78,7 +84,7 @@ class ActivityLog:
                 try:
                     await self._write()
                 except OSError as error:
-                    self.fault = f"acts can't be written to {self._target}: {error.strerror or 'it does not answer'}"
+                    self._blame(error.strerror)
                     failures.failed("%s; they are kept in memory", self.fault)
                     self._news.set()
                     await asyncio.sleep(AGAIN)
@@ -88,11 +94,15 @@ class ActivityLog:
         finally:
             await self._finish()
 
+    def _blame(self, reason: str | None = None) -> None:
+        self.fault = f"acts can't be written to {self._target}: {reason or 'it does not answer'}"
+
     async def _finish(self) -> None:
         try:
-            await self._write()
+            async with asyncio.timeout(_AT_END):
+                await self._write()
         except OSError as error:
-            log.error("%d acts are not in %s: %s", len(self._waiting), self._target, error)
+            log.error("%d acts are not in %s: %s", len(self._waiting), self._target, error.strerror or "no answer")
 
     async def _write(self) -> None:
         """Raises OSError."""
@@ -100,7 +110,7 @@ class ActivityLog:
             part = [self._waiting[n] for n in range(min(len(self._waiting), _AT_ONCE))]
             lost = self._lost
             if self._is_file:
-                await asyncio.to_thread(_append, self._target, b"".join(self._line(*each) + b"\n" for each in part))
+                await self._append(part)
             else:
                 async with asyncio.timeout(PATIENCE):
                     await self._send(part)
@@ -112,6 +122,14 @@ class ActivityLog:
 
     def _line(self, id: str, entry: AuditEntry) -> bytes:
         return msgspec.json.encode({**msgspec.to_builtins(act_shape(id, entry)), "node": self._node})
+
+    async def _append(self, part: list[_Waiting]) -> None:
+        """Wait however long it takes: a write that hangs may still happen, so it must not be repeated."""
+        late = asyncio.get_running_loop().call_later(PATIENCE, self._blame)
+        try:
+            await self._writer.run(_append, self._target, b"".join(self._line(*each) + b"\n" for each in part))
+        finally:
+            late.cancel()
 
     async def _send(self, part: list[_Waiting]) -> None:
         with await connected("" if self._target == SYSLOG else self._target) as connection:

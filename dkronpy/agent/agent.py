@@ -12,13 +12,13 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import AsyncExitStack
 
-import uvloop
 from aiohttp import web
 
 from dkronpy import __version__, logs
 from dkronpy.agent import leaving
 from dkronpy.agent.executors import Executors
 from dkronpy.agent.listening import Certificates, listen
+from dkronpy.agent.loop import AgentLoop
 from dkronpy.agent.server import Server
 from dkronpy.agent.startup import (
     StartError,
@@ -59,6 +59,7 @@ from dkronpy.rpc.dialer import Dialer, open_session
 from dkronpy.runner.protocol import RunnerError
 from dkronpy.schedule import ScheduleError, local_zone
 from dkronpy.tasks import leaves, needed
+from dkronpy.threads import Threads
 
 log = logging.getLogger(__name__)
 
@@ -85,7 +86,7 @@ def run(loaded: Loaded, *, reload: Callable[[], Loaded], hung_up: Callable[[], b
     # wait 5 ms for the interpreter.
     sys.setswitchinterval(0.0005)
     try:
-        with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+        with asyncio.Runner(loop_factory=AgentLoop) as runner:
             return runner.run(_run(settings, reload, hung_up))
     except StartError as error:
         log.critical("%s", error)
@@ -108,6 +109,7 @@ class Agent:
         self._hung_up = hung_up
         self._supervisor = Systemd(os.environ)
         self._stop = asyncio.Event()
+        self._to_reload = asyncio.Event()
         self._leaving = False
         self._certificates = Certificates(settings)
         self._metrics = Metrics(
@@ -294,11 +296,11 @@ class Agent:
         loop = asyncio.get_running_loop()
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, self._asked_to_stop)
-        loop.add_signal_handler(signal.SIGHUP, self._hang_up)
+        loop.add_signal_handler(signal.SIGHUP, self._to_reload.set)
         loop.add_signal_handler(signal.SIGUSR1, self._look_for_triggers)
         loop.add_signal_handler(signal.SIGQUIT, self._log_status)
         if self._hung_up():
-            self._hang_up()
+            self._to_reload.set()
         failed = False
         try:
             async with asyncio.TaskGroup() as group:
@@ -311,6 +313,7 @@ class Agent:
                     self._zone.run,
                     self._watch_loop,
                     self._report,
+                    self._reload_when_asked,
                 ]
                 parts += self._certificates.parts()
                 if self._server is not None and self._watchdog is not None:
@@ -460,14 +463,20 @@ class Agent:
             self._logging.add(task)
             task.add_done_callback(self._logging.discard)
 
-    def _hang_up(self) -> None:
+    async def _reload_when_asked(self) -> None:
+        """Handle HUP, until cancelled."""
+        files = Threads("the configuration's files")
+        while True:
+            await self._to_reload.wait()
+            self._to_reload.clear()
+            try:
+                self._apply(await files.run(self._reload))
+            except ConfigError as error:
+                log.error("the new configuration is invalid, the old one stays in use: %s", error)
+                self._invalid_settings = [str(error)]
+
+    def _apply(self, new: Loaded) -> None:
         """Apply the settings that can change at run time, and log those that can't."""
-        try:
-            new = self._reload()
-        except ConfigError as error:
-            log.error("the new configuration is invalid, the old one stays in use: %s", error)
-            self._invalid_settings = [str(error)]
-            return
         self._invalid_settings = []
         reloadable, restart = changes(self.settings, new.settings)
         if restart:

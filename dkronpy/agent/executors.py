@@ -4,25 +4,23 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import threading
 from collections.abc import Callable, Sequence
-from concurrent.futures import Future
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from dkronpy.executors import found
 from dkronpy.executors.found import Installed
 from dkronpy.model.options import Description
 from dkronpy.plugins import packaged
+from dkronpy.threads import Threads
 
 log = logging.getLogger(__name__)
-
-T = TypeVar("T")
 
 INTERVAL: Final = 30.0
 """Seconds between looks: a package may be installed, or a service start, at any time."""
 AT_START: Final = 5.0
 """Seconds that a starting agent waits for the first look."""
+_LOOKS: Final = Threads("executors")
 
 
 class Executors:
@@ -75,7 +73,7 @@ class Executors:
 
     async def _look(self) -> bool:
         """Return whether anything has changed."""
-        before, self._installed = self._installed, await _in_thread(_installed)
+        before, self._installed = self._installed, await _LOOKS.ask(_installed)
         for name, now in self._installed.items():
             if now.missing and now != before.get(name):
                 log.debug("this node can't run %s: %s", name, now.missing)
@@ -87,19 +85,3 @@ def _installed() -> dict[str, Installed]:
     """Find all that packages add, and return the executors."""
     packaged.learn()
     return found.installed()
-
-
-async def _in_thread(work: Callable[[], T]) -> T:
-    """Return the result of work that may hang. Unlike those of `asyncio.to_thread`, the thread doesn't keep the process
-    from ending."""
-    future: Future[T] = Future()
-    future.set_running_or_notify_cancel()
-
-    def run() -> None:
-        try:
-            future.set_result(work())
-        except BaseException as error:  # noqa: BLE001 -- raised again where the result is awaited
-            future.set_exception(error)
-
-    threading.Thread(target=run, name="executors", daemon=True).start()
-    return await asyncio.wrap_future(future)

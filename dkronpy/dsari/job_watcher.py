@@ -18,6 +18,7 @@ from dkronpy.dsari.values import InvalidConfig
 from dkronpy.model.job import Job
 from dkronpy.model.records import ConcurrencyGroup, SourceReport, SourceState
 from dkronpy.store.contract import StoreError
+from dkronpy.threads import Threads
 
 log = logging.getLogger(__name__)
 
@@ -204,6 +205,7 @@ class JobWatcher:
         self._sources = catalog.sources
         self._now = catalog.now
         self._delete = delete
+        self._files = Threads(f"the job directory {path}")
         self._reload = asyncio.Event()
         self._included: Path | None = None
         """The directory of further files, according to the last configuration."""
@@ -223,7 +225,7 @@ class JobWatcher:
         while True:
             force = force or self._reload.is_set()
             self._reload.clear()
-            now = await asyncio.to_thread(signature, self._path, self._included)
+            now = await self._files.run(signature, self._path, self._included)
             if force or (now == before and now != applied):
                 settled = await self._sync(force=force)
                 applied, force = (now, False) if settled else (None, force)
@@ -242,7 +244,7 @@ class JobWatcher:
     async def _sync(self, *, force: bool) -> bool:
         """Read the directory and apply it. Returns false if that must be repeated."""
         try:
-            content = await asyncio.to_thread(self._read)
+            content = await self._files.run(self._read)
         except InvalidConfig as error:
             self._report(SourceState.REFUSED, problems=map(str, error.problems))
             return True

@@ -26,6 +26,7 @@ from dkronpy.model.fields import SpecError
 from dkronpy.model.records import FileMark
 from dkronpy.model.requests import to_trigger
 from dkronpy.store.contract import Guard, Put, Store, StoreError
+from dkronpy.threads import Threads
 
 log = logging.getLogger(__name__)
 
@@ -238,6 +239,7 @@ class TriggerWatcher:
         self._keys = mirror.keys
         self._requests = requests
         self._now = now
+        self._files = Threads("the trigger directory")
         self._wake = asyncio.Event()
         self.fault = ""
         """Why the last scan failed; empty if it did not."""
@@ -265,7 +267,7 @@ class TriggerWatcher:
 
     async def scan(self) -> None:
         """Handle all files. Raises OSError or StoreError; the next scan then continues."""
-        claims, waiting = await asyncio.to_thread(self._directory.scan)
+        claims, waiting = await self._files.run(self._directory.scan)
         last = 0
         for claim in claims:
             if claim.number >= MAX_NUMBER:
@@ -279,7 +281,7 @@ class TriggerWatcher:
                 continue
             # After a clock is set back, numbers must still be above the mark.
             number = max(self._now(), last + 1, 1 + (await self._mark(self._node))[0])
-            claim = await asyncio.to_thread(self._directory.claim, file, self._node, number)
+            claim = await self._files.run(self._directory.claim, file, self._node, number)
             if claim is not None:
                 await self._try(claim)
                 last = number
@@ -305,19 +307,19 @@ class TriggerWatcher:
             if claim.number <= mark:
                 break
             try:
-                read = await asyncio.to_thread(self._directory.read, claim)
+                read = await self._files.run(self._directory.read, claim)
                 if read is None:
                     return  # another server has handled it
                 group = await self._trigger(claim, revision, *read)
             except (SpecError, JobError, ValueError) as error:
-                place = await asyncio.to_thread(self._directory.set_aside, claim, str(error))
+                place = await self._files.run(self._directory.set_aside, claim, str(error))
                 extra = {"job": ascii(claim.job), "file": ascii(place)}
                 log.warning("invalid trigger file moved aside: %s", ascii(str(error)), extra=extra)
                 return
             if group is not None:
                 log.info("run triggered by a file", extra={"job": claim.job, "group": group})
                 break
-        await asyncio.to_thread(self._directory.remove, claim)
+        await self._files.run(self._directory.remove, claim)
 
     async def _trigger(self, claim: Claim, revision: int, content: bytes, written_at: int) -> int | None:
         """Trigger the run if the server's mark still has this revision. Returns its group, or None if something has

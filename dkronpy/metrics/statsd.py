@@ -8,11 +8,13 @@ import asyncio
 import logging
 import socket
 from collections.abc import Iterable, Mapping, Sequence
+from concurrent.futures import wait
 from typing import Final
 
 from prometheus_client import CollectorRegistry
 
 from dkronpy.model.execution import Execution, State
+from dkronpy.threads import Threads
 
 log = logging.getLogger(__name__)
 
@@ -23,6 +25,8 @@ DELAY: Final = 0.1
 """Seconds that a line waits for others, to share a datagram."""
 REPORT_INTERVAL: Final = 10.0
 """Seconds between two reports of the node's metrics."""
+_UNSENT: Final = 1000
+"""The most datagrams that wait for a name server."""
 _FLAT: Final = str.maketrans(": |@#\n", "______")
 
 
@@ -35,6 +39,8 @@ class Statsd:
         self._socket = socket.socket(family, socket.SOCK_DGRAM)
         self._socket.setblocking(False)
         self._address = (host, port)
+        self._sender = Threads("statsd")
+        """Each datagram may need a look-up of the host's name."""
         self._node = node.translate(_FLAT).replace(".", "_")
         self._tags = None if tags is None else [*tags, f"node:{node}"]
         self._lines: list[str] = []
@@ -46,7 +52,7 @@ class Statsd:
     def close(self) -> None:
         """Send the remaining lines, and close the socket."""
         self._send()
-        self._socket.close()
+        wait([self._sender.start(self._socket.close)], timeout=1)
 
     def count(self, name: str, number: float = 1, *, job: str = "") -> None:
         self._add(name, f"{number:g}|c", job)
@@ -107,10 +113,12 @@ class Statsd:
         lines = self._lines
         self._lines = []
         self._size = 0
-        if not lines:
-            return
+        if lines and self._sender.waiting < _UNSENT:
+            self._sender.start(self._transmit, "\n".join(lines).encode())
+
+    def _transmit(self, datagram: bytes) -> None:
         try:
-            self._socket.sendto("\n".join(lines).encode(), self._address)
+            self._socket.sendto(datagram, self._address)
         except OSError as error:
             if not self._failing:
                 log.warning("cannot send metrics to %s:%d: %s", *self._address, error)

@@ -9,7 +9,7 @@ import re
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
-from functools import cache
+from functools import cache, lru_cache
 from typing import Final, NamedTuple
 
 from dkronpy.model.executors import BUILT_IN
@@ -19,6 +19,8 @@ from dkronpy.model.order import Order
 from dkronpy.model.shell import ShellConfig
 from dkronpy.planning.targeting import AUTOMATIC
 from dkronpy.runner.shell import arguments, given
+from dkronpy.runner.users import groups_of
+from dkronpy.threads import Threads
 
 # ---- An entry of `allow-commands`: variables that the job may set, the program, and its arguments.
 
@@ -115,6 +117,19 @@ def refusal(order: Order, limits: Limits) -> str:
     return "" if limits.commands is None else _refused_command(order, config, limits.commands)
 
 
+async def verdict(order: Order, limits: Limits) -> str:
+    """Return the `refusal`. A user whose look-up hangs only holds up the orders for that user."""
+    try:
+        return await _thread_for(order.executor, order.config.get("su", "")).run(refusal, order, limits)
+    except OSError as error:
+        return f"limits can't be checked: {error.strerror}"
+
+
+@lru_cache(maxsize=1000)
+def _thread_for(_executor: str, _user: str) -> Threads:
+    return Threads("the user database")
+
+
 def refused_executor(executor: str, limits: Limits) -> str:
     """Return why the limits forbid an executor; "" if they don't.
 
@@ -143,13 +158,12 @@ def _refused_user(config: ShellConfig, allowed: Sequence[str]) -> str:
     try:
         entry = pwd.getpwuid(int(user)) if user.isdecimal() else pwd.getpwnam(user)
     except (KeyError, OverflowError):  # a container's own user may have no entry
-        uid, name, groups = (own if user == str(own) else None), user, {os.getegid()}
+        entry, uid, name = None, (own if user == str(own) else None), user
     else:
         uid, name = entry.pw_uid, entry.pw_name
-        groups = set(os.getgrouplist(name, entry.pw_gid))
     if not (any(fnmatchcase(name, pattern) for pattern in allowed) if allowed else uid == own):
         return f"allow-su does not let jobs run as {name}"
-    if config.group and _group(config.group) not in groups:
+    if config.group and _group(config.group) not in (groups_of(name, entry.pw_gid) if entry else [os.getegid()]):
         return f"allow-su does not let {name} have the group {config.group}, of which it is no member"
     return ""
 

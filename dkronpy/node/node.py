@@ -48,7 +48,7 @@ from dkronpy.model.order import (
 )
 from dkronpy.node.answering import Answering
 from dkronpy.node.execution_report import ExecutionReport, without_tail
-from dkronpy.node.limits import Limits, refusal
+from dkronpy.node.limits import Limits, verdict
 from dkronpy.node.runner_client import RunnerClient
 from dkronpy.runner.protocol import KNOWN, UNWRITABLE, RunnerError
 from dkronpy.runner.spool import note_line, replace_file
@@ -129,6 +129,8 @@ class Node:
         self._reported_size = 0
         self._output_room = 0
         """How many bytes of output may go with them."""
+        self._checks: dict[Key, asyncio.Task[None]] = {}
+        """The orders that are being checked against the limits."""
         self._orders: asyncio.Queue[Order] = asyncio.Queue()
         self._acks: set[Key] = set()
         self._wake_acks = asyncio.Event()
@@ -268,6 +270,8 @@ class Node:
     def _end_session(self) -> None:
         on_end, self.session, self._send_to_leader, self._on_session_end = self._on_session_end, "", None, None
         self._lease_end = 0
+        while self._checks:
+            self._checks.popitem()[1].cancel()
         while not self._orders.empty():
             self._orders.get_nowait()
         self._answering.drop()
@@ -338,7 +342,7 @@ class Node:
                     if spool != self.spool:
                         self._send(Rejected(order.key, "the order is for another spool"))
                     elif order.key not in self._executions:  # the leader learns about a known one from its events
-                        self._orders.put_nowait(order)
+                        self._admit(order)
             case Kill(key, force):
                 if key in self._executions:
                     task = asyncio.get_running_loop().create_task(self._client.kill(key, force=force))
@@ -360,15 +364,26 @@ class Node:
 
     # ---- from the leader to the runner
 
+    def _admit(self, order: Order) -> None:
+        """Queue an order once the limits allow it. No other order waits for that."""
+        if (limits := self._limits()) == Limits():
+            self._orders.put_nowait(order)
+        elif order.key not in self._checks:
+            self._checks[order.key] = asyncio.create_task(self._check(order, limits), name="the check of an order")
+
+    async def _check(self, order: Order, limits: Limits) -> None:
+        reason = await verdict(order, limits)
+        del self._checks[order.key]
+        if reason:
+            self._fail(order.key, f"node {self.name} refuses this run: its {reason}", refused=True)
+        else:
+            self._orders.put_nowait(order)
+
     async def _start_orders(self) -> None:
         while True:
             orders = [await self._orders.get()]
             while not self._orders.empty() and len(orders) < ORDERS_AT_ONCE:
                 orders.append(self._orders.get_nowait())
-            if (limits := self._limits()) != Limits():
-                orders = await self._allowed(orders, limits)
-                if not orders:
-                    continue
             if not self._has_lease():
                 log.warning("can't start %d orders: the start lease has expired", len(orders))
                 for order in orders:
@@ -384,18 +399,6 @@ class Node:
             for key, reason in rejected.items():
                 if reason != KNOWN:
                     self._fail(key, reason, unable=UNWRITABLE in reason)
-
-    async def _allowed(self, orders: list[Order], limits: Limits) -> list[Order]:
-        """Return the orders that may run here, and report the others as failed. Return none of them if their session
-        has ended meanwhile."""
-        session = self.session
-        reasons = await asyncio.to_thread(lambda: [refusal(order, limits) for order in orders])
-        if session != self.session:
-            return []
-        for order, reason in zip(orders, reasons, strict=True):
-            if reason:
-                self._fail(order.key, f"node {self.name} refuses this run: its {reason}", refused=True)
-        return [order for order, reason in zip(orders, reasons, strict=True) if not reason]
 
     def _with_trigger_dir(self, order: Order) -> Order:
         """Add the node's directory for trigger files to the environment, if the execution has its own directory."""

@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import argparse
 import asyncio
-import concurrent.futures.thread  # noqa: F401
 import encodings.idna  # noqa: F401
 import logging
 import os
@@ -19,6 +18,7 @@ import sys
 from pathlib import Path
 from typing import Final, TextIO
 
+from dkronpy.loops import Separated
 from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.runner import Runner
 from dkronpy.runner.shell import inherited
@@ -29,6 +29,10 @@ log = logging.getLogger(__name__)
 
 _SERVES: Final = "serves"
 _LONGEST_LOG: Final = 1 << 20  # bytes; a longer log is emptied at the start
+
+
+class _RunnerLoop(Separated, asyncio.SelectorEventLoop):
+    """The runner's event loop."""
 
 
 def main() -> int:
@@ -56,7 +60,8 @@ def _run(path: Path, parent: TextIO) -> int:
     """Serve the spool, and report to `parent` that the runner has started or why it can't. Returns the exit status."""
     try:
         os.chdir("/")
-        asyncio.run(_serve(path, parent))
+        with asyncio.Runner(loop_factory=_RunnerLoop) as loop:
+            loop.run(_serve(path, parent))
     except (RunnerError, OSError, ValueError) as error:
         log.critical("the runner failed", exc_info=error)
         if not parent.closed:

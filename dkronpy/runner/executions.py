@@ -41,6 +41,7 @@ from dkronpy.runner.shell import as_command
 from dkronpy.runner.spool import INLINE, Spool, note_line, spool_name
 from dkronpy.runner.supervisor import Supervisor
 from dkronpy.runner.takeover import Takeover, unacknowledged
+from dkronpy.runner.users import Login, log_in, needs_login
 
 log = logging.getLogger(__name__)
 
@@ -179,10 +180,10 @@ class Executions:
 
     async def close(self) -> None:
         """Leave the processes and the journal to the next runner."""
-        requests = [execution.task for execution in self._executions.values() if execution.task is not None]
-        for request in requests:
-            request.cancel()
-        await asyncio.gather(*requests, return_exceptions=True)
+        tasks = [task for each in self._executions.values() for task in (each.login, each.task) if task is not None]
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
         await self._http.close()
         self.save()
         self._journal.close()
@@ -304,10 +305,24 @@ class Executions:
         order, config = unstarted
         if isinstance(config, ConfigError):
             self.finished(execution, State.FAILED, error=str(config))
-        elif isinstance(config, ShellConfig):
-            self._supervisor.start(execution, config, order)
-        else:
+        elif not isinstance(config, ShellConfig):
             self._request(execution, config)
+        elif needs_login(config) and execution.login is None:
+            execution.unstarted = unstarted
+            self._log_in(execution, config)
+        else:
+            self._supervisor.start(execution, config, order)
+
+    def _log_in(self, execution: LocalExecution, config: ShellConfig) -> None:
+        """Look up the user while others start, and then queue the execution again."""
+
+        def done(task: asyncio.Task[Login]) -> None:
+            if not task.cancelled():  # `close` cancels it
+                task.exception()  # the start reports it, unless the execution was killed
+                self._queue.add([execution])
+
+        execution.login = self._loop.create_task(log_in(config))
+        execution.login.add_done_callback(done)
 
     def _request(self, execution: LocalExecution, config: HttpConfig) -> None:
         def write(data: bytes) -> None:

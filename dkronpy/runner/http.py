@@ -24,6 +24,7 @@ from dkronpy.model.http import HttpConfig
 from dkronpy.model.units import format_duration
 from dkronpy.net.proxies import by_proxy
 from dkronpy.runner.http_progress import LONGEST_HEADER, Progress, noted_socket, unconnected
+from dkronpy.threads import Threads
 from dkronpy.tls.outgoing import TlsFiles, client_context, https_context
 
 log = logging.getLogger(__name__)
@@ -31,6 +32,7 @@ log = logging.getLogger(__name__)
 _SEARCHED: Final = 4 << 20  # bytes of the body that `expectBody` is matched against
 _LONGEST_URL: Final = 120  # characters
 _MATCH_TIMEOUT: Final = 0.5  # seconds
+_FILES: Final = Threads("the files for TLS", 100)
 
 
 class Outcome(NamedTuple):
@@ -83,7 +85,7 @@ class HttpClient:
             config.url,
             headers=config.headers,
             data=config.body.encode() or None,
-            ssl=_tls(config),
+            ssl=await _tls(config),
             middlewares=(progress.follow,) if config.direct else (by_proxy, progress.follow),
             trace_request_ctx={"progress": progress},
         ) as response:
@@ -178,7 +180,7 @@ def _search(pattern: Pattern, text: str) -> bool | None:
         signal.signal(signal.SIGALRM, before)
 
 
-def _tls(config: HttpConfig) -> ssl.SSLContext:
+async def _tls(config: HttpConfig) -> ssl.SSLContext:
     """Return how to verify the server's certificate and which client certificate to use.
 
     Raises UnusableFile.
@@ -186,8 +188,12 @@ def _tls(config: HttpConfig) -> ssl.SSLContext:
     paths = (config.certificate, config.key, config.authorities)
     if config.verify and not any(paths):
         return https_context()
+    return await _FILES.ask(_current_tls_context, config.verify, paths)
+
+
+def _current_tls_context(verify: bool, paths: tuple[str, str, str]) -> ssl.SSLContext:
     changed = tuple(version_of(path) if path else None for path in paths)
-    return _tls_context(config.verify, *paths, changed)
+    return _tls_context(verify, *paths, changed)
 
 
 @lru_cache(maxsize=64)

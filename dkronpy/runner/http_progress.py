@@ -90,7 +90,9 @@ class Progress:
         """Return what the request is waiting for, and without a connection the words of `unconnected` for that."""
         if self._response is not None:
             return f"{self._peer} answered {self._response.status}, and sent {self._received()} of the body", ""
-        if self.sent or self._request is None:
+        if self._request is None:
+            return "the drive with the files for TLS did not answer", ""
+        if self.sent:
             return f"{self._peer} took the request, but did not answer", ""
         if any(map(_is_connected, self._opened)):
             if self._proxy is not None:

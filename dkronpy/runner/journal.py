@@ -19,6 +19,7 @@ import zlib
 from array import array
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import BinaryIO, Final, TypeAlias
 
@@ -138,6 +139,8 @@ class Journal:
         self._path = path
         self._fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         self._syncing: asyncio.Future[None] | None = None
+        self._syncer = ThreadPoolExecutor(1, "journal")
+        """Every start waits for this thread, so it does nothing else."""
         self._failed = ""
         header = os.pread(self._fd, len(_HEADER), 0)
         if not header.strip(b"\0"):
@@ -199,7 +202,7 @@ class Journal:
     async def _sync(self) -> None:
         appended = self._appended
         try:
-            await asyncio.get_running_loop().run_in_executor(None, os.fdatasync, self._fd)
+            await asyncio.get_running_loop().run_in_executor(self._syncer, os.fdatasync, self._fd)
         except OSError as error:
             self._failed = f"can't write the journal to the disk: {error}"
             raise
@@ -238,6 +241,7 @@ class Journal:
         sync_directory(self._path.parent)
 
     def close(self) -> None:
+        self._syncer.shutdown()
         os.close(self._fd)
 
 

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from dkronpy.runner.process import MainProcess
     from dkronpy.runner.spool import SpoolOutput
     from dkronpy.runner.takeover import ReplayedExecution
+    from dkronpy.runner.users import Login
 
 # ---- An execution that the runner holds, from its order until it is acknowledged.
 
@@ -46,6 +47,8 @@ class LocalExecution:
         """The result: `finished.ended` with the tail of the output."""
         self.unstarted: tuple[Order, ShellConfig | HttpConfig | ConfigError] | None = None
         """The order and its parsed configuration, until the execution starts."""
+        self.login: asyncio.Task[Login] | None = None
+        """The look-up of its user, which comes before the start."""
         self.task: asyncio.Task[Outcome] | None = None
         """The request of an `http` execution."""
         self.pidfd = -1

@@ -17,12 +17,15 @@ from dkronpy.model.execution import State
 from dkronpy.model.order import Order
 from dkronpy.model.shell import ShellConfig
 from dkronpy.model.units import SECOND, format_duration
-from dkronpy.runner import process, shell
+from dkronpy.runner import process
+from dkronpy.runner.command import NotStartedError
 from dkronpy.runner.directories import Directories
 from dkronpy.runner.journal import Exited, Spawned, Stopping
 from dkronpy.runner.local_execution import LocalExecution
 from dkronpy.runner.process import Readers
 from dkronpy.runner.secret_values import KEY, unlocked
+from dkronpy.runner.shell import Launcher
+from dkronpy.runner.users import Login
 
 log = logging.getLogger(__name__)
 
@@ -94,9 +97,8 @@ class Supervisor:
     ) -> None:
         """Every process inherits `environment`. `spool` is the spool's id."""
         self._listener = listener
-        self._environment = environment
+        self._launcher = Launcher(environment, directories)
         self._spool = spool
-        self._directories = directories
         self._loop = asyncio.get_running_loop()
         self._readers = Readers()
         self._children: dict[int, LocalExecution] = {}
@@ -118,10 +120,9 @@ class Supervisor:
     def start(self, execution: LocalExecution, config: ShellConfig, order: Order) -> None:
         """Start the main process of an execution. If that fails, the execution has ended."""
         try:
-            child = shell.launch(
-                config, order, self._environment, self._mark(execution), self._directories, execution.output
-            )
-        except shell.NotStartedError as error:
+            login = Login() if execution.login is None else execution.login.result()
+            child = self._launcher.launch(config, order, login, self._mark(execution), execution.output)
+        except NotStartedError as error:
             unable = isinstance(error.__cause__, OSError) and error.__cause__.errno in _FAULTS_OF_NODES
             self._listener.finished(execution, State.FAILED, error.exit_code, str(error), unable=unable)
             return

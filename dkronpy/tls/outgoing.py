@@ -9,6 +9,7 @@ from functools import cache
 from typing import TYPE_CHECKING, NamedTuple
 
 from dkronpy.files.text import Version, version_of
+from dkronpy.threads import Glance
 
 if TYPE_CHECKING:
     import socket
@@ -91,7 +92,8 @@ class _Newest:
         """Raises UnusableFile."""
         self._peer = peer
         self._files = files
-        self._state = self._look()
+        self._look = Glance(f"the files for TLS with {peer}", self._versions)
+        self._state = self._versions()
         self._context = client_context(peer, files)
         self._complained = False
 
@@ -110,7 +112,7 @@ class _Newest:
                 self._state, self._complained = state, False
         return self._context
 
-    def _look(self) -> list[Version]:
+    def _versions(self) -> list[Version]:
         """Return what changes whenever a file does."""
         return [None if file is None else version_of(file) for file in self._files]
 

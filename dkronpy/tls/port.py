@@ -14,6 +14,7 @@ from typing import Generic, NamedTuple, Protocol, TypeVar
 
 from aiohttp import web
 
+from dkronpy.threads import Threads
 from dkronpy.tls.pem import BadCertificate, day
 
 log = logging.getLogger(__name__)
@@ -197,8 +198,9 @@ class Renewed(Generic[_Held]):
 
     async def watch(self) -> None:
         """Use new files, and warn before certificates expire, until cancelled."""
+        files = Threads(f"the files of the {self._kind} certificate")
         while True:
-            self.reload()
+            await files.run(self.reload)
             self.remind()
             await asyncio.sleep(INTERVAL)
 

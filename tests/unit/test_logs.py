@@ -7,7 +7,9 @@ import gc
 import io
 import json
 import logging
+import os
 import re
+import select
 import subprocess
 import sys
 import threading
@@ -19,15 +21,21 @@ from dkronpy import logs
 log = logging.getLogger("dkronpy.test")
 
 
+class Written(io.TextIOWrapper):
+    def getvalue(self) -> str:
+        logging.getLogger().handlers[0].flush()
+        return os.pread(self.fileno(), 1 << 20, 0).decode()
+
+
 @pytest.fixture
-def logged(monkeypatch):
-    """Log into a buffer, and restore the configuration afterwards."""
+def logged(monkeypatch, tmp_path):
+    """Log into a file, and restore the configuration afterwards."""
     root = logging.getLogger()
     handlers, level = root.handlers[:], root.level
     hooks = [(sys, "excepthook"), (threading, "excepthook"), (sys, "unraisablehook")]
     for module, name in hooks:
         monkeypatch.setattr(module, name, getattr(module, name))
-    stream = io.StringIO()
+    stream = Written((tmp_path / "log").open("w+b"), "utf-8")
 
     def configure(level="info", fmt="text"):
         monkeypatch.setattr(sys, "stderr", stream)
@@ -38,6 +46,7 @@ def logged(monkeypatch):
     root.handlers[:] = handlers
     root.setLevel(level)
     logging.captureWarnings(capture=False)
+    stream.close()
 
 
 def objects(stream):
@@ -216,3 +225,36 @@ def test_the_last_exception_of_a_process_is_logged():
     found = json.loads(done.stderr)
     assert (found["level"], found["message"]) == ("critical", "uncaught exception")
     assert "LookupError: at last" in found["exception"]
+
+
+FLOOD = """
+import logging, sys
+from dkronpy import logs
+logs.configure("info", "text", "n1")
+logs.BACKLOG = 100
+for number in range(1000):
+    logging.info("%d %s", number, "x" * 1000)
+print("goes on", flush=True)
+if sys.stdin.readline():
+    logging.getLogger().handlers[0].flush()
+    logging.info("the end")
+"""
+
+
+@pytest.mark.parametrize("read", [False, True])
+def test_a_log_that_nobody_reads_holds_up_neither_the_process_nor_its_end(read):
+    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+    with subprocess.Popen([sys.executable, "-c", FLOOD], text=True, **pipes) as process:
+        try:
+            assert select.select([process.stdout], [], [], 20)[0], "the process waits for the reader"
+            if read:
+                *lines, last = process.communicate("go\n", 20)[1].splitlines()
+                missing = re.findall(r"WARNING (\d+) lines are missing here", "\n".join(lines))
+                assert len(lines) - len(missing) + sum(map(int, missing)) == 1000
+                assert missing
+                assert "the end" in last
+            else:
+                process.stdin.close()
+            assert process.wait(20) == 0
+        finally:
+            process.kill()

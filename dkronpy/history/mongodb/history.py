@@ -23,7 +23,7 @@ from pymongo.errors import (
 from pymongo.monitoring import ServerHeartbeatListener
 from pymongo.uri_parser import parse_uri
 
-from dkronpy.files.text import version_of
+from dkronpy.files.text import Version, version_of
 from dkronpy.history.contract import History, HistoryError, HistoryFull, OutputLimit, everything
 from dkronpy.history.mongodb.schema import ACT, EXTERNAL, MIGRATIONS, SPARSE
 from dkronpy.history.mongodb.tables import MongoTables, acknowledged
@@ -71,8 +71,8 @@ class MongoServer:
 
     async def connect(self) -> Database:
         """Return the database of the URI, from which the server has answered."""
-        password = self._password()
-        secrets = (password, *(version_of(self._tls[name]) for name in _TLS[:2] if name in self._tls))
+        password, versions = await asyncio.to_thread(self._read_files)
+        secrets = (password, *versions)
         if self._client is None or self._secrets != secrets:
             load_files(SSLContext(PROTOCOL_TLS_CLIENT), self._tls, _TLS)  # pymongo's errors don't name the file
             outdated, self._client, self._secrets = self._client, _Client(self._dsn, password), secrets
@@ -81,6 +81,9 @@ class MongoServer:
         database = self._client.database
         await database.command("ping")
         return database
+
+    def _read_files(self) -> tuple[str | None, list[Version]]:
+        return self._password(), [version_of(self._tls[name]) for name in _TLS[:2] if name in self._tls]
 
     async def close(self) -> None:
         client, self._client = self._client, None

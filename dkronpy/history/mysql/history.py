@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import logging
 import ssl
 from functools import lru_cache
@@ -167,7 +168,8 @@ class MysqlHistory(ServerHistory[Connection]):
         self._password = password
 
     async def _connect(self) -> Connection:
-        connection = await asyncmy.connect(**connect_options(self._dsn, self._password()))
+        options = await asyncio.to_thread(lambda: connect_options(self._dsn, self._password()))
+        connection = await asyncmy.connect(**options)
         try:
             await MysqlConnection(connection).fetch(_ISOLATION)
         except BaseException:

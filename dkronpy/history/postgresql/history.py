@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
@@ -169,9 +170,11 @@ class PostgresServer:
         return await self._connection(statement_cache_size=0)
 
     async def _connection(self, **options: int) -> Connection:
-        load_files(SSLContext(PROTOCOL_TLS_CLIENT), self._files)  # asyncpg's errors don't name the file
+        # asyncpg's errors don't name the file, and it would wait for one that hangs in the event loop.
+        await asyncio.to_thread(load_files, SSLContext(PROTOCOL_TLS_CLIENT), self._files)
+        password = await asyncio.to_thread(self._password)
         return await asyncpg.connect(
-            self._dsn, password=self._password(), server_settings={"application_name": "dkronpy"}, **options
+            self._dsn, password=password, server_settings={"application_name": "dkronpy"}, **options
         )
 
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from importlib.util import find_spec
 from typing import Any, Final, NamedTuple, TypeVar
 
@@ -21,6 +20,7 @@ from dkronpy.notify.kinds.opsgenie import OpsgenieDesk
 from dkronpy.notify.kinds.pagerduty import PagerDutyDesk
 from dkronpy.notify.message import Link, Message, Tone, body_text, harmless
 from dkronpy.notify.shortening import clipped, fitted
+from dkronpy.threads import Threads
 
 _Result = TypeVar("_Result")
 
@@ -28,6 +28,7 @@ _LOG: Final = logging.getLogger("apprise")
 _LOG.addHandler(logging.NullHandler())
 TIMEOUT: Final = 35.0
 """Seconds until a service must have taken a message."""
+_THREADS: Final = Threads("Apprise", 200)
 
 
 class AppriseCourier(IncidentCourier):
@@ -61,15 +62,12 @@ COURIER: Final = AppriseCourier
 
 
 async def _in_thread(url: str, work: Callable[[], _Result]) -> _Result:
-    """Work in a thread of its own, so that a slow service doesn't take one from others."""
-    executor = ThreadPoolExecutor(1, "apprise")
+    """Return the result of the work. Raises NotSent if it takes too long."""
     try:
         async with asyncio.timeout(TIMEOUT):
-            return await asyncio.get_running_loop().run_in_executor(executor, work)
+            return await _THREADS.run(work)
     except TimeoutError:
         raise NotSent(f"{_service(url)} did not take the message within {TIMEOUT:.0f} seconds") from None
-    finally:
-        executor.shutdown(wait=False)
 
 
 def _service(url: str) -> str:

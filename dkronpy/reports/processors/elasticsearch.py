@@ -28,7 +28,7 @@ class Cluster(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 async def store_document(options: Elasticsearch, result: Result) -> str:
     """Return what replaces the output. Repeating it changes nothing. Raises NotSent and HistoryError."""
     execution = result.execution
-    cluster = entry("elasticsearch", options.config, Cluster) if options.config else None
+    cluster = await entry("elasticsearch", options.config, Cluster) if options.config else None
     urls, index, login = options.urls, options.index, None
     if cluster is not None:
         date = GoTime(execution.finished or execution.group).format(cluster.index_date_format)

@@ -24,7 +24,7 @@ class Provider(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_field
 
 async def send_mail(options: Email, result: Result, mailer: Mailer) -> None:
     """Raises NotSent and HistoryError."""
-    provider = entry("email", options.provider, Provider) if options.provider else None
+    provider = await entry("email", options.provider, Provider) if options.provider else None
     server = server_of(None, result.settings) if provider is None else _server(provider)
     sender = provider.sender if provider is not None and provider.sender else sender_of(None, result.settings)
     message = await message_about(result)

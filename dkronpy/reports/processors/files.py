@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import os
 import uuid
+from contextlib import suppress
 from pathlib import Path
-from typing import BinaryIO
 from urllib.parse import quote
 
 from dkronpy.model.execution import Execution
@@ -14,6 +14,7 @@ from dkronpy.model.processors import Files
 from dkronpy.notify.http import NotSent
 from dkronpy.reports.processors.result import Result
 from dkronpy.runner.spool import sync_directory
+from dkronpy.threads import Threads
 
 
 async def write_to_file(options: Files, result: Result) -> str:
@@ -21,18 +22,17 @@ async def write_to_file(options: Files, result: Result) -> str:
     NotSent and HistoryError."""
     path = Path(options.log_dir, file_name(result.execution))
     draft = path.with_name(f".{uuid.uuid4().hex}.tmp")
+    thread = Threads(f"the directory {path.parent}")  # a single one: the draft is removed after any step that hangs
     try:
-        await asyncio.to_thread(path.parent.mkdir, parents=True, exist_ok=True)
-        try:
-            with await asyncio.to_thread(open, draft, "xb") as file:
-                async for piece in result.output():
-                    await asyncio.to_thread(file.write, piece)
-                await asyncio.to_thread(_publish, file, draft, path)
-        finally:
-            draft.unlink(missing_ok=True)
+        await thread.run(_create, draft)
+        async for piece in result.output():
+            await thread.run(_append, draft, piece)
+        await thread.run(_publish, draft, path)
     except OSError as error:
         reason = f"can't write {path}: {error.strerror}; the agent's user needs access to this directory"
         raise NotSent(reason) from None
+    finally:
+        await asyncio.wait([asyncio.wrap_future(thread.start(_remove, draft))], timeout=1)
     return str(path)
 
 
@@ -41,8 +41,23 @@ def file_name(execution: Execution) -> str:
     return f"{execution.job}-{quote(execution.id, safe='')}.log"
 
 
-def _publish(file: BinaryIO, draft: Path, path: Path) -> None:
-    file.flush()
-    os.fsync(file.fileno())
+def _create(draft: Path) -> None:
+    draft.parent.mkdir(parents=True, exist_ok=True)
+    draft.touch(exist_ok=False)
+
+
+def _append(draft: Path, piece: bytes) -> None:
+    with draft.open("ab") as file:
+        file.write(piece)
+
+
+def _publish(draft: Path, path: Path) -> None:
+    with draft.open("ab") as file:
+        os.fsync(file.fileno())
     draft.replace(path)
     sync_directory(path.parent)
+
+
+def _remove(draft: Path) -> None:
+    with suppress(OSError):  # it is published, or an earlier step has failed for the same reason
+        draft.unlink()

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
 
+from dkronpy.logs import written
 from dkronpy.notify.http import NotSent
 from dkronpy.reports.processors.result import TURN, Result, lines
 
@@ -20,5 +20,5 @@ async def write_to_log(result: Result) -> str:
     async for text in result.text(TURN):
         for line in lines(text, TURN):
             log.log(level, "%s", line, extra=fields)
-        await asyncio.sleep(0)
+        await written()
     return "Output in dkron log"

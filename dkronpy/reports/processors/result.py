@@ -27,6 +27,7 @@ from dkronpy.notify.http import NotSent
 from dkronpy.notify.message import Link, Message, Section, Tone, clock, last_lines, span
 from dkronpy.notify.one_job import failure
 from dkronpy.runner.spool import note_line
+from dkronpy.threads import Threads
 
 log = logging.getLogger(__name__)
 
@@ -226,10 +227,15 @@ async def message_about(result: Result) -> Message:
 # secrets.
 
 T = TypeVar("T")
+_FILES: Final = Threads("the files of processors")
 
 
-def entry(processor: str, name: str, kind: type[T]) -> T:
+async def entry(processor: str, name: str, kind: type[T]) -> T:
     """Return an entry of a processor's file. Raises NotSent, which never shows a value, because it may be a secret."""
+    return await _FILES.run(_entry, processor, name, kind)
+
+
+def _entry(processor: str, name: str, kind: type[T]) -> T:
     file, directories = f"dkron-processor-{processor}", config_directories(os.environ)
     paths = (directory / f"{file}{suffix}" for directory in directories for suffix in SUFFIXES)
     path = next((path for path in paths if path.is_file()), None)

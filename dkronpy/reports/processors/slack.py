@@ -20,7 +20,7 @@ class Team(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 async def send_to_slack(options: Slack, result: Result) -> None:
     """Raises NotSent and HistoryError."""
-    team = entry("slack", options.team, Team)
+    team = await entry("slack", options.team, Team)
     message = await message_about(result)
     (section,) = message.sections
     lines = [f"*{label}:* {_escaped(one_line(value))}" for label, value in section.facts]

@@ -31,6 +31,7 @@ from dkronpy import __version__
 from dkronpy.files.text import version_of
 from dkronpy.store.connections import Failure, tls_context
 from dkronpy.store.contract import Unavailable
+from dkronpy.threads import Glance
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -167,6 +168,7 @@ class Client:
         self._access = access
         self._connections: _Connections | None = None
         self._files = _files(access)
+        self._state = Glance("the files of DynamoDB", lambda: [version_of(file) for file in self._files])
         self._seen: object = None
         """The state of the files when they were last read."""
         self._renewal: asyncio.Task[None] | None = None
@@ -191,9 +193,6 @@ class Client:
         if (self._renewal is None or self._renewal.done()) and self._state() != self._seen:
             self._renewal = asyncio.create_task(self._renew(self._connections))
         return await self._connections.call(method, **arguments)
-
-    def _state(self) -> object:
-        return [version_of(file) for file in self._files]
 
     async def _renew(self, old: _Connections) -> None:
         """Replace the connections. If the files can't be used, keep the connections until the files change again."""

@@ -1,0 +1,121 @@
+"""The steps of starting a command that touch the job's own paths.
+
+The runner takes them itself, unless a path is on a network drive, which may hang. Then the run's process begins as this
+script, takes the steps, and becomes the command. So only the run waits, and it can time out and be killed like any
+other. The script imports little, to start quickly.
+"""
+
+from __future__ import annotations
+
+import errno
+import marshal
+import os
+import signal
+import sys
+
+
+class NotStartedError(RuntimeError):
+    """The command can't be started. `exit_code` is what a shell would return: 127 if the command wasn't found, 126 if
+    it can't be executed. None if the failure came before that."""
+
+    def __init__(self, message: str, exit_code: int | None = None) -> None:
+        super().__init__(message)
+        self.exit_code = exit_code
+
+
+def enter(cwd: str, preferred: str, env: dict[str, str]) -> None:
+    """Change to the `preferred` directory if there is one, else to `cwd`. Both may be empty."""
+    if preferred and os.path.isdir(preferred):
+        cwd = env["PWD"] = preferred
+    try:
+        if cwd:
+            os.chdir(cwd)
+    except (OSError, ValueError) as error:
+        reason = error.strerror if isinstance(error, OSError) else error
+        raise NotStartedError(f"cwd: can't change to {cwd!r}: {reason}") from error
+
+
+def places(program: str, env: dict[str, str]) -> list[str]:
+    """Return where a shell with this environment looks for a program."""
+    if "/" in program:
+        return [program]
+    return [f"{directory or '.'}/{program}" for directory in env.get("PATH", os.defpath).split(os.pathsep)]
+
+
+def is_program(path: str) -> bool:
+    return os.access(path, os.X_OK) and os.path.isfile(path)
+
+
+def locate(program: str, env: dict[str, str]) -> str:
+    """Return the path of a program."""
+    if path := program if "/" in program else next(filter(is_program, places(program, env)), ""):
+        return path
+    hint = "to run a shell command line, set shell to true"
+    raise NotStartedError(f"command not found: {_shown(program)} is in no directory of PATH; {hint}", 127)
+
+
+def open_input(payload: bytes | None) -> int:
+    """Open a file with the payload. Unlike a pipe it has no size limit, never blocks, and outlives the runner."""
+    try:
+        if payload is None:
+            return os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
+        fd = os.memfd_create("payload")
+        with open(fd, "wb", closefd=False) as file:
+            file.write(payload)
+        os.lseek(fd, 0, os.SEEK_SET)
+    except OSError as error:
+        raise NotStartedError(f"payload: can't be prepared as standard input: {error.strerror}") from error
+    return fd
+
+
+def explain(error: Exception, program: str) -> NotStartedError:
+    """Explain the error to the person who wrote the job."""
+    if not isinstance(error, OSError):
+        return NotStartedError(f"can't start the command: {error}")
+    reason = error.strerror or str(error)
+    match error.errno:
+        case errno.ENOENT if os.path.exists(program):
+            return NotStartedError(f"can't execute {_shown(program)}: the interpreter in its #! line is missing", 126)
+        case errno.ENOENT | errno.ENOTDIR:
+            return NotStartedError(f"command not found: {_shown(program)}", 127)
+        case errno.ENOEXEC:
+            return NotStartedError(f"can't execute {_shown(program)}: add a #! line to it, or set shell to true", 126)
+        case errno.EACCES | errno.EISDIR | errno.E2BIG | errno.ETXTBSY:
+            return NotStartedError(f"can't execute {_shown(program)}: {reason}", 126)
+        case _:
+            return NotStartedError(f"can't start the command: {reason}")
+
+
+def _shown(program: str) -> str:
+    return repr(program if len(program) <= 100 else program[:100] + "…")
+
+
+# ---- The script.
+
+
+def _become_command() -> None:
+    """Standard input describes the command. Raises NotStartedError."""
+    argv, env, cwd, preferred, payload, account = marshal.load(sys.stdin.buffer)
+    try:
+        os.dup2(open_input(payload), 0)
+        enter(cwd, preferred, env)
+        path = locate(argv[0], env)
+        if account:
+            uid, gid, groups = account
+            os.fchown(1, uid, gid)  # lets the process open /dev/stdout
+            os.setgroups(groups)
+            os.setgid(gid)
+            os.setuid(uid)
+        for signum in (signal.SIGPIPE, signal.SIGXFSZ):  # Python ignores them
+            signal.signal(signum, signal.SIG_DFL)
+        os.execve(path, argv, env)
+    except (OSError, ValueError) as error:
+        raise explain(error, argv[0]) from error
+
+
+if __name__ == "__main__":
+    try:
+        _become_command()
+    except NotStartedError as failure:
+        os.write(1, f"dkron: {failure}\n".encode(errors="replace"))
+        sys.exit(failure.exit_code or 126)
