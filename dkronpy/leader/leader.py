@@ -27,6 +27,7 @@ from dkronpy.model.records import Epoch
 from dkronpy.model.units import SECOND
 from dkronpy.planning.board import Board
 from dkronpy.planning.counters import Folded
+from dkronpy.planning.missing_nodes import awaits_its_node
 from dkronpy.planning.oncall.outbox import Delivery
 from dkronpy.planning.plan import plan
 from dkronpy.planning.results import OUT_OF_CONTACT
@@ -310,7 +311,8 @@ class Leader:
         lost_after = self._resources.lost_after / 1e9
         while True:
             for execution in self._board.ordered():
-                if self.sessions.missing_for(execution.node) > lost_after:
+                overdue = self.sessions.missing_for(execution.node) > lost_after
+                if overdue and not awaits_its_node(self._board, execution):
                     self._board.inbox.lost.append((execution.key, OUT_OF_CONTACT))
                     self._wake.set()
             await asyncio.sleep(CHECK)

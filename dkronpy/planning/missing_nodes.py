@@ -14,7 +14,7 @@ import msgspec
 
 from dkronpy.model.execution import Execution, Obstacle, Reason, State, Trigger, parse_execution_id
 from dkronpy.model.explanation import as_error
-from dkronpy.model.job import CatchupPolicy, Job, JobState, last_of
+from dkronpy.model.job import CatchupPolicy, Job, JobState, RetryTarget, last_of
 from dkronpy.planning.board import Board
 from dkronpy.planning.fires import ON_TIME
 from dkronpy.planning.run import MAX_EXECUTIONS, most_executions
@@ -118,6 +118,22 @@ def order_expired(board: Board, job: Job, execution: Execution, now: int) -> boo
         return False
     ordered = execution.not_before or execution.decided
     return now - ordered > (job.wait_for_target or _window(board.schedule(job), job.catchup.window))
+
+
+def awaits_its_node(board: Board, execution: Execution) -> bool:
+    """Whether a fire that was not seen to start still waits for its absent node, as it would if it had been due a
+    moment later. Once it is given up, it can't run any more, even if the node then shows that it never started."""
+    job = board.job_of(execution)
+    if job is None or execution.state is not State.DISPATCHED or execution.key in board.kills:
+        return False
+    if execution.trigger is not Trigger.SCHEDULE or (job.retries and job.retry.on is RetryTarget.ANY):
+        return False
+    try:
+        fit = board.candidates.of(job)
+    except ValueError:  # the tags are invalid: see `find_nodes`
+        return False
+    until = execution.fire + longest_wait(job, board.schedule(job), execution.trigger)
+    return board.now < until and not fit.in_session and (execution.node, "") in fit.absent
 
 
 def _window(schedule: Schedule | None, window: int) -> int:

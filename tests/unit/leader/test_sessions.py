@@ -26,7 +26,7 @@ from dkronpy.leader.notifier import FailureLog, Send
 from dkronpy.leader.term import take_over
 from dkronpy.metrics import Metrics
 from dkronpy.model.execution import State
-from dkronpy.model.job import Job
+from dkronpy.model.job import Catchup, CatchupPolicy, Job
 from dkronpy.model.member import Member
 from dkronpy.model.notification import Notification
 from dkronpy.model.order import (
@@ -256,6 +256,23 @@ async def test_acknowledges_a_stored_result_but_not_a_stored_loss() -> None:
         bench.leader.sessions.receive(session, Ended(run.key, State.SUCCESS, 1, 2, 0))
         await bench.eventually(lambda: [m for m in session.sent if isinstance(m, ResultsStored)])
         assert bench.history.state(run.key) is State.SUCCESS
+
+
+@pytest.mark.parametrize("policy", [CatchupPolicy.ALL, CatchupPolicy.NONE])
+async def test_an_unconfirmed_fire_waits_for_its_only_node_within_the_window(policy: CatchupPolicy) -> None:
+    async with leading(lost_after=0.1) as bench:
+        session = bench.attach()
+        job = Job("job", 0, schedule="@every 1s", executor="shell", catchup=Catchup(policy=policy))
+        await bench.jobs.put(job, by="test")
+        first, *_ = await bench.eventually(session.orders)
+        bench.leader.sessions.detach(session)
+        if policy is CatchupPolicy.NONE:
+            await bench.eventually(lambda: bench.history.state(first.key) is State.LOST)
+        else:
+            await bench.eventually(lambda: bench.leader.sessions.missing_for("n1") > 2 * CHECK)
+            assert bench.history.state(first.key) is None
+            session = bench.attach()
+            await bench.eventually(lambda: first in session.orders())
 
 
 async def test_a_returning_node_resets_the_time_of_its_absence() -> None:
