@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from dkronpy.model.order import Ended, Started
+from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.slots import slots
 from tests.integration.runner.conftest import Agent, fifo, pidfd, release, until
 
@@ -159,3 +160,10 @@ async def test_nothing_is_imported_once_a_runner_serves(spool: Path, tmp_path: P
     await agent.runner.ack([ended.key for ended in ends if isinstance(ended, Ended)])
     assert seen.read_text().removeprefix(before) == ""
     await agent.clean_up()
+
+
+@pytest.mark.own_interpreter
+async def test_a_runner_without_a_place_for_its_log_says_so_in_one_line(tmp_path: Path) -> None:
+    (tmp_path / "file").touch()
+    with pytest.raises(RunnerError, match=r"\Athe runner can't serve .*Not a directory.*\Z"):
+        await Agent(tmp_path / "file" / "spool").connect()
