@@ -16,6 +16,7 @@ from dkronpy.api.auth import Tls as ApiTls
 from dkronpy.config import Settings
 from dkronpy.metrics.gauges import CertificateGauge
 from dkronpy.net.hosts import join_host_port
+from dkronpy.net.requests import LONGEST_HEADER
 from dkronpy.net.sockets import EVERYWHERE, bound
 from dkronpy.rpc import tls
 from dkronpy.rpc.tls import Tls as RpcTls
@@ -51,7 +52,14 @@ async def listen(stack: AsyncExitStack, app: web.Application, host: str, port: i
     address can't be used."""
     if tls is not None:
         protect(app, tls)
-    runner = web.AppRunner(app, access_log=None, handle_signals=False, shutdown_timeout=1.0, logger=_server_log)
+    runner = web.AppRunner(
+        app,
+        access_log=None,
+        handle_signals=False,
+        shutdown_timeout=1.0,
+        logger=_server_log,
+        max_field_size=LONGEST_HEADER,
+    )
     await runner.setup()
     stack.push_async_callback(runner.cleanup)
     try:

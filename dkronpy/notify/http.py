@@ -14,6 +14,7 @@ import msgspec
 
 from dkronpy import __version__
 from dkronpy.net.proxies import PROXY_ERRORS, by_proxy, proxy_problem
+from dkronpy.net.requests import LONGEST_HEADER, as_written
 from dkronpy.notify.message import one_line
 from dkronpy.tls.outgoing import https_context
 
@@ -88,6 +89,7 @@ async def send(
         timeout=timeout,
         cookie_jar=aiohttp.DummyCookieJar(),
         middlewares=(by_proxy,),
+        max_field_size=LONGEST_HEADER,
         connector=aiohttp.TCPConnector(ssl=https_context()),
     )
     try:
@@ -95,7 +97,7 @@ async def send(
             session,
             session.request(
                 method,
-                url,
+                as_written(url),
                 data=body,
                 headers=headers,
                 allow_redirects=False,

@@ -15,6 +15,7 @@ from types import FrameType, SimpleNamespace
 from typing import Final, NamedTuple
 
 import aiohttp
+import msgspec
 from aiohttp.http import HttpProcessingError
 
 from dkronpy.files.text import Version, version_of
@@ -23,7 +24,8 @@ from dkronpy.model.go_pattern import Pattern
 from dkronpy.model.http import HttpConfig
 from dkronpy.model.units import format_duration
 from dkronpy.net.proxies import by_proxy
-from dkronpy.runner.http_progress import LONGEST_HEADER, Progress, noted_socket, unconnected
+from dkronpy.net.requests import LONGEST_HEADER, as_written, escaping
+from dkronpy.runner.http_progress import Progress, noted_socket, unconnected
 from dkronpy.threads import Threads
 from dkronpy.tls.outgoing import TlsFiles, client_context, https_context
 
@@ -82,11 +84,11 @@ class HttpClient:
         body = bytearray()
         async with self._open().request(
             config.method,
-            config.url,
-            headers=config.headers,
+            as_written(config.url),
+            headers=_headers(config),
             data=config.body.encode() or None,
             ssl=await _tls(config),
-            middlewares=(progress.follow,) if config.direct else (by_proxy, progress.follow),
+            middlewares=(escaping, progress.follow) if config.direct else (escaping, by_proxy, progress.follow),
             trace_request_ctx={"progress": progress},
         ) as response:
             if config.debug:
@@ -112,6 +114,7 @@ class HttpClient:
                 timeout=aiohttp.ClientTimeout(),
                 max_line_size=LONGEST_HEADER,
                 max_field_size=LONGEST_HEADER,
+                requote_redirect_url=False,
                 trace_configs=[trace],
             )
         return self._session
@@ -140,6 +143,17 @@ def _ending_with_connection(response: aiohttp.ClientResponse) -> Generator[None]
         yield
     finally:
         closed.remove_done_callback(pass_on)
+
+
+def _headers(config: HttpConfig) -> tuple[tuple[str, str], ...]:
+    """Return the job's headers. If they give no type to a JSON object or list, add it: many servers insist on that."""
+    if any(name.lower() == "content-type" for name, _ in config.headers):
+        return config.headers
+    try:
+        msgspec.json.decode(config.body, type=dict[str, msgspec.Raw] | list[msgspec.Raw])
+    except (msgspec.DecodeError, RecursionError):
+        return config.headers
+    return (*config.headers, ("Content-Type", "application/json"))
 
 
 def _shown(url: str) -> str:

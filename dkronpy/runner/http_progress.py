@@ -14,6 +14,7 @@ from aiohttp import http_exceptions
 
 from dkronpy.net.hosts import join_host_port
 from dkronpy.net.proxies import proxy_problem
+from dkronpy.net.requests import LONGEST_HEADER
 from dkronpy.tls.outgoing import reason
 
 if TYPE_CHECKING:
@@ -21,7 +22,6 @@ if TYPE_CHECKING:
 
     from yarl import URL
 
-LONGEST_HEADER: Final = 1 << 16  # bytes
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
 _sockets: Final = ContextVar[list[socket.socket]]("sockets")
 """Those that the current task's request has opened."""

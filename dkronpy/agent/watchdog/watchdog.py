@@ -45,6 +45,7 @@ from dkronpy.model.notification import node_of_alarm
 from dkronpy.model.records import Cursor
 from dkronpy.model.units import SECOND
 from dkronpy.net.proxies import PROXY_ERRORS, by_proxy, proxy_problem
+from dkronpy.net.requests import LONGEST_HEADER, as_written
 from dkronpy.planning.backlog import is_decided
 from dkronpy.planning.exclusions import Exclusions, among, early_fires
 from dkronpy.planning.fires import next_fire, readable_schedule
@@ -74,6 +75,7 @@ async def call_monitor(url: str, schedules: Callable[[], bool]) -> None:
         timeout=ClientTimeout(total=HEARTBEAT_TIMEOUT),
         headers={"User-Agent": f"dkron/{__version__}"},
         middlewares=(by_proxy,),
+        max_field_size=LONGEST_HEADER,
     ) as session:
         while True:
             if not schedules():
@@ -92,7 +94,7 @@ async def call_monitor(url: str, schedules: Callable[[], bool]) -> None:
 async def _call(session: ClientSession, url: str) -> str | None:
     """Return why the call failed, without the URL, or None."""
     try:
-        async with session.get(url, ssl=https_context()) as answer:
+        async with session.get(as_written(url), ssl=https_context()) as answer:
             return None if answer.status < 400 else f"it answers with status {answer.status}"
     except TimeoutError:
         return f"it does not answer within {HEARTBEAT_TIMEOUT:.0f} s"
@@ -100,7 +102,7 @@ async def _call(session: ClientSession, url: str) -> str | None:
         return proxy_problem(error)
     except OSError as error:
         return str(error)  # names at most the host
-    except ClientError as error:
+    except (ClientError, ValueError) as error:
         return type(error).__name__
 
 

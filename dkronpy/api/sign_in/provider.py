@@ -23,6 +23,7 @@ from dkronpy import __version__
 from dkronpy.config import Settings
 from dkronpy.model.units import SECOND
 from dkronpy.net.proxies import by_proxy, proxy_problem
+from dkronpy.net.requests import LONGEST_HEADER
 from dkronpy.tls.outgoing import default_context
 
 # ---- Requests to the identity provider.
@@ -71,6 +72,7 @@ async def call(
                 timeout=aiohttp.ClientTimeout(total=TIMEOUT),
                 cookie_jar=aiohttp.DummyCookieJar(),
                 middlewares=(by_proxy,),
+                max_field_size=LONGEST_HEADER,
             ) as session,
             session.request(
                 "GET" if form is None else "POST", url, data=form, headers=headers, ssl=tls, allow_redirects=False
