@@ -21,7 +21,7 @@ def documents_in(name: str) -> list[str]:
         file
         for file in path.rglob("*")
         if file.suffix.lower() in _SUFFIXES
-        and file.is_file()
+        and (file.is_file() or not file.exists())  # reading reports a broken link
         and not any(part.startswith(".") for part in file.relative_to(path).parts)
     )
     if not paths:

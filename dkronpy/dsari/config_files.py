@@ -129,21 +129,34 @@ def _included(directory: Path, values: dict[str, Any]) -> Path:
 
 def _files(directory: Path, values: dict[str, Any], problems: list[Problem], unread: list[Problem]) -> Iterator[Path]:
     """Yield the files in order. Expects the main files to be merged into `values` before config.d is needed."""
-    yield from _chosen([path for name in _MAIN if (path := directory / name).exists()], directory, unread)
+    main = [directory / name for name in _MAIN]
+    yield from _chosen([path for path in main if path.exists()], directory, unread)
     included = _included(directory, values)
+    problems += _broken_links([*main, included], directory)
     try:
-        files = sorted(path for path in included.iterdir() if path.is_file() and not path.name.startswith(_HIDDEN))
+        entries = sorted(path for path in included.iterdir() if not path.name.startswith(_HIDDEN))
+        files = [path for path in entries if path.is_file()]
     except FileNotFoundError:
         return
     except OSError as error:
         problems.append(Problem(_shown(included, directory), f"can't be read: {error.strerror}"))
         return
+    problems += _broken_links([path for path in entries if path.suffix in _READ], directory)
     yield from _chosen([path for path in files if path.suffix in _YAML], directory, unread)
     yield from (path for path in files if path.suffix == ".json")
     for path in files:
         name = path.name.lower().removesuffix(".txt")
         if path.suffix not in _READ and name.endswith(_READ):
             unread.append(Problem(_shown(path, directory), f"is not read: rename it to {name}"))
+
+
+def _broken_links(paths: list[Path], directory: Path) -> list[Problem]:
+    """The jobs behind such a link are not removed: its target may be on a disk that is not mounted."""
+    return [
+        Problem(_shown(path, directory), f"is a link to {path.readlink()}, which does not exist: mend or delete it")
+        for path in paths
+        if os.path.islink(path) and not os.path.exists(path)
+    ]
 
 
 def _chosen(paths: list[Path], directory: Path, unread: list[Problem]) -> Iterator[Path]:

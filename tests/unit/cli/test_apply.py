@@ -127,6 +127,15 @@ def test_a_directory_stands_for_its_files(client: Client, dkron: Dkron, tmp_path
     assert (empty.code, empty.err) == (2, f"dkron: {folder / 'empty'} has no .yml, .yaml or .json files\n")
 
 
+def test_a_broken_link_in_a_directory_is_an_error(client: Client, dkron: Dkron, tmp_path: Path) -> None:
+    (folder := tmp_path / "jobs").mkdir()
+    (folder / "a.yml").write_text(JOB)
+    (folder / "b.yml").symlink_to("gone")
+    result = dkron("apply", str(folder))
+    assert (result.code, names(client)) == (2, [])
+    assert f"cannot read {folder / 'b.yml'}" in result.err
+
+
 SHELL = '{"executor": "shell", "executor_config": {"command": "date"}}'
 
 

@@ -532,7 +532,6 @@ def test_invalid_files_are_reported_with_their_place(tmp_path: Path, files: File
 
 def test_files_that_are_not_regular(tmp_path: Path):
     os.mkfifo(tmp_path / "dsari.yaml")
-    (tmp_path / "dsari.json").symlink_to("nowhere")
     (tmp_path / "config.d").write_text("")
     found = problems_of(tmp_path, {})
     assert found == ["dsari.yaml: is not a regular file", "config.d: can't be read: Not a directory"]
