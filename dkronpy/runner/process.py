@@ -68,6 +68,7 @@ class Process(NamedTuple):
     rss: int
     alive: bool
     """False if it is a zombie: it has ended, but has not been reaped."""
+    stopped: bool = False
 
 
 class MainProcess(NamedTuple):
@@ -230,6 +231,7 @@ def find(pid: int) -> Process | None:
         ticks=int(fields[19]),
         rss=int(fields[21]) * _PAGE,
         alive=fields[0] not in {b"Z", b"X"},
+        stopped=fields[0] == b"T",
     )
 
 
@@ -272,7 +274,7 @@ def find_main_process(mark: str) -> MainProcess | None:
 
 def signal_family(main: MainProcess, mark: str, signum: signal.Signals) -> list[int]:
     """Send a signal to every live process of an execution (see `family`): first to the main process's group, then to
-    the others one by one. Returns their pids.
+    the others one by one. Wakes those that are stopped, so that they can act on it. Returns their pids.
     """
     members = family(processes(), main, mark)
     led = bool(members) and main.is_(members[0])
@@ -282,6 +284,8 @@ def signal_family(main: MainProcess, mark: str, signum: signal.Signals) -> list[
     for process in alive:
         if not (led and process.group == main.pid):
             _signal(os.kill, process.pid, signum)
+        if process.stopped:
+            _signal(os.kill, process.pid, signal.SIGCONT)
     return [process.pid for process in alive]
 
 

@@ -241,6 +241,16 @@ async def test_a_job_has_the_grace_to_clean_up_after_term(agent: Agent):
     )
 
 
+async def test_a_stopped_job_is_woken_to_clean_up(agent: Agent):
+    key = await agent.start("trap 'echo cleaned; exit 5' TERM; kill -STOP $$", kill_grace="20s")
+    await agent.until(lambda: agent.heard(Started, key))
+    (started,) = agent.heard(Started, key)
+    await until(lambda: ") T " in Path(f"/proc/{started.pid}/stat").read_text())
+    await agent.runner.kill(key)
+    ended = await agent.end(key)
+    assert (ended.exit_code, ended.tail) == (5, b"cleaned\ndkron: killed on request\n")
+
+
 async def test_child_processes_have_the_grace_too(agent: Agent):
     """The main process dies of TERM at once. Its child takes longer, and the runner waits for it."""
     child = "trap 'sleep 0.3; echo cleaned; exit' TERM; echo ready; while :; do sleep 0.02; done"
