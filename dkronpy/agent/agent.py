@@ -17,6 +17,7 @@ from aiohttp import web
 from dkronpy import __version__, logs
 from dkronpy.agent import leaving
 from dkronpy.agent.executors import Executors
+from dkronpy.agent.heritage import check_working_directory, reset_signals
 from dkronpy.agent.listening import Certificates, listen
 from dkronpy.agent.loop import AgentLoop
 from dkronpy.agent.server import Server
@@ -85,7 +86,9 @@ def run(loaded: Loaded, *, reload: Callable[[], Loaded], hung_up: Callable[[], b
     # The threads of the store and the history work in short steps between system calls. By default, each step could
     # wait 5 ms for the interpreter.
     sys.setswitchinterval(0.0005)
+    reset_signals()
     try:
+        check_working_directory(settings)
         with asyncio.Runner(loop_factory=AgentLoop) as runner:
             return runner.run(_run(settings, reload, hung_up))
     except StartError as error:

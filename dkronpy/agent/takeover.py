@@ -210,8 +210,11 @@ class Successor:
         hidden = os.path.isdir(PACKAGE_DATA) and not os.access(PACKAGE_DATA, os.X_OK)
         if hidden or is_data_dir(PACKAGE_DATA):
             return f"{PACKAGE_DATA}: stop both, copy its raft/ to {self._raft} for this server's user, and start again"
-        file = os.path.abspath(next(iter(self._settings.backend_machine), DKRON_1_FILE))
-        return f"{file}: dkron import boltdb {file} imports them" if os.path.isfile(file) else ""
+        name = next(iter(self._settings.backend_machine), DKRON_1_FILE)
+        if not os.path.isfile(name):
+            return ""
+        file = os.path.abspath(name)  # only now, because the working directory may be deleted
+        return f"{file}: dkron import boltdb {file} imports them"
 
     def _leftover(self) -> str:
         state, command = self._state, f"dkron import dkron {self._raft}"

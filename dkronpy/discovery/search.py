@@ -55,7 +55,7 @@ class ProviderSearch:
 
 async def _ask(lookup: Lookup) -> list[Endpoint]:
     """Raises DiscoveryError and OSError."""
-    inquiry = msgspec.msgpack.encode(Inquiry(lookup, os.getcwd()))
+    inquiry = msgspec.msgpack.encode(Inquiry(lookup, f"/proc/{os.getpid()}/cwd"))  # exists even if it is deleted
     try:
         async with asyncio.timeout(lookup.time_limit):
             process = await run_child("dkronpy.discovery", given=inquiry, stderr=asyncio.subprocess.PIPE)

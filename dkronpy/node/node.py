@@ -165,7 +165,10 @@ class Node:
 
     async def open(self) -> None:
         """Start a runner, and connect to it and to the runners of earlier agents. Raises: RunnerError, OSError."""
-        self._epoch = int(self._epoch_file.read_text()) if self._epoch_file.exists() else 0
+        try:
+            self._epoch = int(self._epoch_file.read_text()) if self._epoch_file.exists() else 0
+        except ValueError:
+            raise RunnerError(f"{self._epoch_file} is damaged: delete it") from None
         await self._connect()
 
     async def _connect(self) -> None:

@@ -109,7 +109,10 @@ class Spool:
     def _identity(self) -> str:
         path = self.path / "id"
         if path.exists() and any(slot.journal.exists() for slot in slots(self.path)):
-            return path.read_text(encoding="ascii").strip()
+            stored = path.read_bytes().strip()
+            if stored.isalnum():
+                return stored.decode()
+            log.warning("%s is damaged, so the spool gets a new id", path)
         identity = os.urandom(8).hex()
         replace_file(path, identity + "\n")
         return identity

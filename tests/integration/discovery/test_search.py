@@ -30,6 +30,15 @@ async def test_a_failure_and_then_an_answer(api, tmp_path, monkeypatch, caplog):
     ]
 
 
+async def test_a_deleted_working_directory(api, tmp_path, monkeypatch):
+    path = write_kubeconfig(tmp_path / "config", {"server": api.url}, {})
+    api.answers[PODS] = {"items": [pod("10.0.0.1", port=1)]}
+    (gone := tmp_path / "gone").mkdir()
+    monkeypatch.chdir(gone)
+    gone.rmdir()
+    assert await ProviderSearch(parse_line(f"provider=k8s kubeconfig={path}")).endpoints() == [Endpoint("10.0.0.1", 1)]
+
+
 async def test_a_silent_provider(tmp_path, monkeypatch, caplog):
     monkeypatch.setattr(providers, "_PATIENCE", 0.5)
     with socket.create_server((HOST, 0)) as silent:
