@@ -118,7 +118,7 @@ class ZoneKeeper:
         """Return what is wrong with the zone of this server."""
         faults = self._differences(self._name, local_zone())
         if (record := self._mirror.zone) is not None and known_zone(record.name) is None:
-            faults.insert(0, f"{self._name} only knows the current rule of {record.name}: update its package tzdata")
+            faults.insert(0, f"the server {self._name} only knows the current rule of {record.name}: update its tzdata")
         return faults
 
     def warnings(self) -> list[str]:
@@ -132,7 +132,7 @@ class ZoneKeeper:
             return []
         ours = record.name
         fix = f"restart it with TZ={ours}, or move these jobs with dkron settings set --timezone {name}"
-        return [f"{server} has the time zone {name}, but jobs without one run in the cluster's, {ours}: {fix}"]
+        return [f"the server {server} has the zone {name}, but jobs without one run in the cluster's, {ours}: {fix}"]
 
     def _others(self) -> list[Member]:
         return [node for node in self._nodes() if node.name != self._name and node.tags.get("server") == "true"]

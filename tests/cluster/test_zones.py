@@ -35,7 +35,7 @@ def test_jobs_keep_their_times_until_somebody_changes_the_zone(pair: Cluster) ->
     first, second = pair.wait_for_leader(), pair.follower()
     first.call("POST", "/v1/jobs", {**JOB, "name": "noon", "schedule": "0 12 1 1 *"})
     for server in pair.servers:
-        warning = f"{second.name} has the time zone {zones[second.name]}"
+        warning = f"{second.name} has the zone {zones[second.name]}"
         until(lambda server=server, warning=warning: warning in server.dkron("status"), 20, "status warns")
     before = noon(first)
 

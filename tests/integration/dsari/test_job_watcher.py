@@ -242,7 +242,7 @@ async def test_servers_of_the_previous_version_delete_nothing(node: ApiNode, tmp
     # Their digests of the same files, or of later ones, are neither the current one nor newer.
     assert plain.hexdigest() != merged.digest
     assert record.newest > merged.newest + 100 * 365 * 86_400 * 10**9
-    assert record.newest < 1 << 63
+    assert record.newest < 1 << 64  # what they can decode
 
 
 async def test_the_newest_release_decides_how_shared_files_are_read(node: ApiNode, tmp_path: Path) -> None:

@@ -56,7 +56,7 @@ async def test_the_leader_records_its_zone_and_others_are_named(servers: Servers
     tags = {"n2": {TAG: TOKYO}, "paris": {TAG: "Europe/Paris"}, "old": {}}
     servers.nodes = [Member(name, "", 0, {"server": "true", **more}) for name, more in tags.items()]
     (warning,) = (await servers.start("n1", BERLIN)).warnings()
-    assert warning.startswith("n2 has the time zone Asia/Tokyo")
+    assert warning.startswith("the server n2 has the zone Asia/Tokyo")
     faults = (await servers.start("n2", TOKYO)).faults()
     assert "restart it with TZ=Europe/Berlin" in node_faults({"n2": {"zone": faults}}, (), ())["zone/n2"].text
     assert default_zone().name == BERLIN
@@ -88,7 +88,7 @@ async def test_the_zone_stops_following_the_host(servers: Servers, event: str) -
 async def test_a_server_that_lacks_the_zone_says_so(servers: Servers) -> None:
     written = await servers.store.commit([], [Put(KEYS.zone(), encode(ClusterZone.named("Europe/Atlantis")))])
     await servers.mirror.reached(written)
-    assert "update its package tzdata" in (await servers.start("n2", BERLIN)).faults()[0]
+    assert "update its tzdata" in (await servers.start("n2", BERLIN)).faults()[0]
 
 
 def test_a_change_of_the_hosts_zone_is_a_fault(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
