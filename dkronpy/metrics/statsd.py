@@ -14,6 +14,8 @@ from typing import Final
 from prometheus_client import CollectorRegistry
 
 from dkronpy.model.execution import Execution, State
+from dkronpy.net.hosts import join_host_port
+from dkronpy.net.sockets import first_address
 from dkronpy.threads import Threads
 
 log = logging.getLogger(__name__)
@@ -35,9 +37,7 @@ class Statsd:
     the job's name, and a gauge's starts with the node's."""
 
     def __init__(self, host: str, port: int, node: str, tags: Sequence[str] | None) -> None:
-        family = socket.AF_INET6 if ":" in host else socket.AF_INET
-        self._socket = socket.socket(family, socket.SOCK_DGRAM)
-        self._socket.setblocking(False)
+        self._sockets: dict[socket.AddressFamily, socket.socket] = {}
         self._address = (host, port)
         self._sender = Threads("statsd")
         """Each datagram may need a look-up of the host's name."""
@@ -52,7 +52,11 @@ class Statsd:
     def close(self) -> None:
         """Send the remaining lines, and close the socket."""
         self._send()
-        wait([self._sender.start(self._socket.close)], timeout=1)
+        wait([self._sender.start(self._close_sockets)], timeout=1)
+
+    def _close_sockets(self) -> None:
+        for opened in self._sockets.values():
+            opened.close()
 
     def count(self, name: str, number: float = 1, *, job: str = "") -> None:
         self._add(name, f"{number:g}|c", job)
@@ -118,10 +122,13 @@ class Statsd:
 
     def _transmit(self, datagram: bytes) -> None:
         try:
-            self._socket.sendto(datagram, self._address)
+            family, address = first_address(*self._address, socket.SOCK_DGRAM)
+            if family not in self._sockets:
+                self._sockets[family] = socket.socket(family, socket.SOCK_DGRAM)
+            self._sockets[family].sendto(datagram, socket.MSG_DONTWAIT, address)
         except OSError as error:
             if not self._failing:
-                log.warning("cannot send metrics to %s:%d: %s", *self._address, error)
+                log.warning("cannot send metrics to %s: %s", join_host_port(*self._address), error)
             self._failing = True
         else:
             self._failing = False

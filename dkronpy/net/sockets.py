@@ -1,9 +1,9 @@
-"""Sockets to listen on."""
+"""Sockets for both IP versions."""
 
 from __future__ import annotations
 
 import socket
-from typing import Final
+from typing import Any, Final
 
 ALL_IPV4: Final = "0.0.0.0"
 EVERYWHERE: Final = "::"
@@ -15,9 +15,15 @@ def family(host: str) -> socket.AddressFamily:
     return socket.AF_INET6 if ":" in host else socket.AF_INET
 
 
-def bound(host: str, port: int, kind: socket.SocketKind = socket.SOCK_STREAM) -> socket.socket:
-    """Return a socket that is bound there. Of a name's addresses, it prefers that of IPv4. Raises OSError."""
+def first_address(host: str, port: int, kind: socket.SocketKind) -> tuple[socket.AddressFamily, Any]:
+    """Return a host's address for a socket, and its family. Of a name's addresses, prefer IPv4. Raises OSError."""
     version, *_, address = min(socket.getaddrinfo(host, port, type=kind), key=lambda entry: entry[0])
+    return version, address
+
+
+def bound(host: str, port: int, kind: socket.SocketKind = socket.SOCK_STREAM) -> socket.socket:
+    """Return a socket that is bound there. Raises OSError."""
+    version, address = first_address(host, port, kind)
     made = socket.socket(version, kind)
     try:
         if kind == socket.SOCK_STREAM:

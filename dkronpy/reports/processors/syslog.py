@@ -45,17 +45,18 @@ async def connected(address: str) -> socket.socket:
     if address and not address.startswith("/"):
         parts = urlsplit(address)
         kind = socket.SOCK_STREAM if parts.scheme == "tcp" else socket.SOCK_DGRAM
-        loop = asyncio.get_running_loop()
-        (family, _, _, _, place), *_ = await loop.getaddrinfo(parts.hostname, parts.port, type=kind)
-        return await _connect(family, kind, place)
+        addresses = await asyncio.get_running_loop().getaddrinfo(parts.hostname, parts.port, type=kind)
+        ways = [(family, kind, place) for family, *_, place in addresses]
+    else:
+        paths = [address] if address else LOCAL
+        ways = [(socket.AF_UNIX, kind, path) for path in paths for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM)]
     failure: OSError | None = None
-    for path in [address] if address else LOCAL:
-        for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM):
-            try:
-                return await _connect(socket.AF_UNIX, kind, path)
-            except OSError as error:
-                failure = failure or error
-    assert failure is not None, "there is at least one path"
+    for way in ways:
+        try:
+            return await _connect(*way)
+        except OSError as error:
+            failure = failure or error
+    assert failure is not None, "there is at least one way"
     raise failure
 
 

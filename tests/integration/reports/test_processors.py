@@ -233,6 +233,15 @@ async def test_syslog_over_the_network(start: Callable[..., Server]) -> None:
     assert re.fullmatch(rf"<78>\S+T\S+ {re.escape(socket.gethostname())} \[dkron\]\[\d+\]: backup: one\n", line)
 
 
+async def test_syslog_tries_each_address_of_a_name(monkeypatch: pytest.MonkeyPatch) -> None:
+    with socket.create_server(("::1", 0), family=socket.AF_INET6) as daemon, socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        addresses = [(each.family, each.type, 0, "", each.getsockname()) for each in (closed, daemon)]
+        monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: addresses)
+        with await syslog.connected("tcp://logs.test:514") as connection:
+            assert connection.getpeername() == daemon.getsockname()
+
+
 # ---- fluent
 
 

@@ -114,3 +114,15 @@ async def test_a_failing_network_is_logged_once(caplog: pytest.LogCaptureFixture
             sink.count("event")
             await asyncio.sleep(0.15)
     assert [record.getMessage()[:36] for record in caplog.records] == ["cannot send metrics to 127.0.0.1:0: "]
+
+
+async def test_a_name_that_only_has_an_ipv6_address(monkeypatch: pytest.MonkeyPatch) -> None:
+    with socket.socket(socket.AF_INET6, socket.SOCK_DGRAM) as receiver:
+        receiver.bind(("::1", 0))
+        receiver.settimeout(10)
+        port = receiver.getsockname()[1]
+        addresses = socket.getaddrinfo("::1", port, type=socket.SOCK_DGRAM)
+        monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: addresses)
+        with closing(Statsd("localhost", port, "n1", None)) as sink:
+            sink.count("one")
+        assert sent(receiver) == ["dkron.one:1|c"]
