@@ -82,7 +82,7 @@ class JoiningRoutes:
     async def command(self, request: web.Request) -> web.Response:
         agent, key = bool(switch(request, "agent")), await self._key()
         try:
-            command = join_command(self._services.settings(), self._nodes(), key, agent=agent)
+            command = await asyncio.to_thread(join_command, self._services.settings(), self._nodes(), key, agent=agent)
         except NoPlace as error:
             raise Problem(409, str(error)) from None
         self._catalog.auditor.note(by(request), Action.READ, ObjectKind.KEYRING, detail="for a new node")

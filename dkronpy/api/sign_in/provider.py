@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -62,7 +63,7 @@ async def call(
     """Return what the provider answers to a GET, or with a `form`, to a POST. Raises ProviderError."""
     where = f"the identity provider at {urlsplit(url).netloc}"
     try:
-        tls = default_context(ca_file)
+        tls = await asyncio.to_thread(default_context, ca_file)
     except OSError as error:
         raise ProviderError(f"oidc-ca-file {ca_file} can't be used: {error.strerror or error}") from None
     try:
@@ -189,7 +190,7 @@ class Provider:
             redirect_uri=back,
             code_challenge_method="S256",
         )
-        self._secret()  # if it can't be read, say so before the person signs in
+        await asyncio.to_thread(self._secret)  # if it can't be read, say so before the person signs in
         url, _ = client.create_authorization_url(
             provider.authorization_endpoint, attempt.state, attempt.verifier, nonce=attempt.nonce
         )
@@ -271,7 +272,7 @@ class Provider:
             headers["Content-Type"] = "application/x-www-form-urlencoded"
             return await call(provider.token_endpoint, _Tokens, self._ca_file, headers=headers, form=form)
 
-        client, secret = self.settings.oidc_client_id, self._secret()
+        client, secret = self.settings.oidc_client_id, await asyncio.to_thread(self._secret)
         offered = provider.token_endpoint_auth_methods_supported or ("client_secret_basic",)
         if not secret or "client_secret_basic" not in offered:
             login = {"client_id": client} | ({"client_secret": secret} if secret else {})
