@@ -3663,6 +3663,11 @@ paths:
                   type: boolean
                   nullable: true
                   description: Whether the lines name users, as in /etc/crontab. By default the text decides; if it is unclear, the answer is 400.
+                cron:
+                  type: string
+                  nullable: true
+                  enum: [vixie, busybox, null]
+                  description: The kind of cron that reads it. By default the text decides; if it doesn't, it is `vixie`, and the answer may have a `cron_question`.
                 user: {type: string, nullable: true, description: "Who runs the commands if the lines name no users. By default, the agent's user."}
                 timezone: {type: string, nullable: true, description: "The time zone of lines without `CRON_TZ`. By default, the cluster's."}
                 tags: {type: object, nullable: true, additionalProperties: {type: string}, description: "Without tags, the jobs run on every node."}
@@ -6053,9 +6058,12 @@ components:
     CrontabPreview:
       type: object
       description: What a crontab would become.
-      required: [system, lines]
+      required: [system, cron, cron_question, lines]
       properties:
         system: {type: boolean, description: 'Whether its lines were read as naming users, like those of /etc/crontab.'}
+        cron: {type: string, description: 'The kind of cron whose rules were used: `vixie` (Debian''s cron, cronie) or `busybox`.'}
+        cron_question: {type: string, nullable: true, description: 'Set if neither the request nor the text names the kind of cron, and
+            a line depends on it. Ask the user, and repeat the request with `cron`.'}
         lines:
           type: array
           items: {$ref: '#/components/schemas/CrontabLine'}

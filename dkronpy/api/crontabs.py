@@ -55,6 +55,11 @@ class CrontabPreviewShape(msgspec.Struct, frozen=True):
 
     system: bool
     """Whether its lines were read as naming users, like those of /etc/crontab."""
+    cron: str
+    """The kind of cron whose rules were used: `vixie` (Debian's cron, cronie) or `busybox`."""
+    cron_question: str | None
+    """Set if neither the request nor the text names the kind of cron, and a line depends on it. Ask the user, and
+    repeat the request with `cron`."""
     lines: list[CrontabLineShape]
 
 
@@ -78,14 +83,14 @@ class CrontabRoutes:
             raise invalid(("timezone", str(error))) from None
         visibility = self._context.visibility(request)
         stored = [job.value for job in visibility.jobs.values()]
-        system, lines = await asyncio.to_thread(self._services.read_crontab, pasted, stored)
+        system, cron, question, lines = await asyncio.to_thread(self._services.read_crontab, pasted, stored)
         uses = Counter(line.job.get("name") for line in lines)
         secrets = self._context.usable_secrets(request)
         shapes = [
             self._shape(line, visibility, secrets, shared=uses[line.job.get("name")] > 1)
             async for line in unhurried(lines, _AT_ONCE)
         ]
-        return answer(request, CrontabPreviewShape(system, shapes))
+        return answer(request, CrontabPreviewShape(system, cron.value, question or None, shapes))
 
     def _shape(self, line: PastedLine, visibility: Visibility, secrets: Set[str], *, shared: bool) -> CrontabLineShape:
         """`secrets` are those that the caller may use. `shared` is whether another line has the same name."""

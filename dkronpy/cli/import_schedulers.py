@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import argparse
+import os
 import shlex
 import sys
 from functools import partial
@@ -12,9 +14,8 @@ from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.files import display_name, read_data, read_text
 from dkronpy.cli.import_jobs import MORE, import_jobs
 from dkronpy.cli.output import plain
-from dkronpy.cli.parser import add_command, add_pairs
+from dkronpy.cli.parser import add_command, add_pairs, pair
 from dkronpy.client import DEFAULT_URL
-from dkronpy.files.text import decoded
 from dkronpy.record.command_line import FILES
 
 if TYPE_CHECKING:
@@ -24,9 +25,13 @@ if TYPE_CHECKING:
     from dkronpy.cli.context import Context
     from dkronpy.cli.import_jobs import MatchJobs
     from dkronpy.cli.parser import Subcommands
+    from dkronpy.importing.crontab import Crontab
+    from dkronpy.importing.crontab_files import Given
     from dkronpy.importing.mapped import Mapped
 
 _ENVIRONMENT: Final = Path("/etc/environment")
+_TERMINAL: Final = "/dev/tty"
+_CRONS: Final = ("vixie", "busybox")
 
 
 def add_commands(group: Subcommands) -> list[ArgumentParser]:
@@ -56,6 +61,21 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
         "--no-system", dest="system", action="store_false", default=None, help="the lines don't name users"
     )
     crontab.add_argument(
+        "--cron",
+        choices=_CRONS,
+        help="which cron reads it: vixie for Debian's and cronie, or busybox, as on Alpine and OpenWrt "
+        "(default: as the file's place or content says; otherwise ask if it matters)",
+    )
+    crontab.add_argument(
+        "--name",
+        dest="names",
+        type=_line_name,
+        action="append",
+        default=[],
+        metavar="LINE=NAME",
+        help="name the job of the line with this number, as `# dkronpy name: NAME` above it does; repeatable",
+    )
+    crontab.add_argument(
         "--record",
         action="store_true",
         help="import nothing, but print the crontab with each command wrapped in `dkron record`",
@@ -65,8 +85,8 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
         "systemd",
         import_systemd,
         "import systemd timers and their services",
-        more=f"{MORE}\n\nLooks for a timer's service beside the timer, then in systemd's unit directories.\n"
-        "Also finds timers there by name, such as backup.timer.",
+        more=f"{MORE}\n\nLooks for a timer's service beside the timer, and in systemd's unit directories\n"
+        "of the same machine. Also finds this machine's timers by name: backup.timer.",
         examples=["dkron import systemd /etc/systemd/system/*.timer --tag node=db1 --dry-run"],
     )
     systemd.add_argument("files", metavar="FILE.timer", nargs="+", type=Path)
@@ -111,23 +131,91 @@ def add_commands(group: Subcommands) -> list[ArgumentParser]:
     return commands
 
 
+def _line_name(text: str) -> tuple[int, str]:
+    from dkronpy.model.fields import check_name
+
+    line, name = pair(text)
+    if not line.isdecimal():
+        raise argparse.ArgumentTypeError(f"{line!r} is not the number of a line: write it like 3=backup")
+    try:
+        return int(line), check_name(name)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(f"{name!r} {error}") from error
+
+
 def import_crontab(context: Context, arguments: Namespace) -> Exit:
     from dkronpy.importing.crontab import read_crontabs
-    from dkronpy.importing.crontab_files import Given, find_crontabs
+    from dkronpy.importing.crontab_files import find_crontabs
     from dkronpy.importing.crontab_matching import Origin, match_jobs
 
     if arguments.record:
         return _print_recorded(context, arguments)
 
     def read(_now: int) -> list[Mapped]:
-        given = Given(arguments.system, arguments.user)
-        crontabs = [*find_crontabs(arguments.files, given, read_text, partial(_note, context))]
-        if names := _missing_variables():
+        given = _given(arguments, system=arguments.system)
+        crontabs = [*find_crontabs(arguments.files, given, _read_crontab, partial(_note, context))]
+        if arguments.names and len(crontabs) > 1:
+            raise ValueError("--name is for one crontab: write `# dkronpy name: NAME` above the lines instead")
+        crontabs = [_completed(context, crontab, dict(arguments.names)) for crontab in crontabs]
+        if any(crontab.cron == "vixie" for crontab in crontabs) and (names := _missing_variables()):
             _note(context, f"cron also sets {names} from {_ENVIRONMENT}: put what the jobs need into the crontab")
         return read_crontabs(crontabs, arguments.prefix)
 
     origin = Origin([display_name(name) for name in arguments.files], dict(arguments.tag), arguments.prefix)
-    return _import(context, arguments, read, lambda found, stored: match_jobs(found, stored, origin))
+    return _import(context, arguments, read, lambda jobs, stored: match_jobs(jobs, stored, origin))
+
+
+def _given(arguments: Namespace, *, system: bool | None) -> Given:
+    from dkronpy.importing.crontab_files import Given
+    from dkronpy.model.moving import CronKind
+
+    return Given(system, arguments.user, CronKind(arguments.cron) if arguments.cron else None)
+
+
+def _read_crontab(name: str) -> str:
+    from dkronpy.importing.lines import text_of
+
+    try:
+        return text_of(read_data(name))
+    except ValueError as error:
+        raise ValueError(f"{display_name(name)}: {error}") from None
+
+
+def _completed(context: Context, crontab: Crontab, names: dict[int, str]) -> Crontab:
+    """Return a crontab with the names for its lines, and with the user's word on its kind of cron if that matters.
+    Raises ValueError if a name is for a line without a job."""
+    from dkronpy.importing.crontab_kinds import difference
+    from dkronpy.importing.crontab_lines import entries
+    from dkronpy.model.moving import CronKind
+
+    if crontab.fix and (why := difference(crontab.text)):
+        if answer := _ask(
+            f"{plain(crontab.name)}, {plain(why)}.\nWhich cron reads it, vixie (Debian's, cronie) or busybox?"
+        ):
+            crontab = crontab._replace(cron=CronKind(answer), fix="")
+        else:
+            _note(context, f"{crontab.name}, {why}. It is read as by {crontab.cron}: {crontab.fix}")
+    if names and (empty := set(names) - {entry.number for entry in entries(crontab.text, crontab.cron)}):
+        raise ValueError(f"--name: {crontab.name} has no job in line {min(empty)}")
+    return crontab._replace(names=names)
+
+
+def _ask(question: str) -> str:
+    """Return the kind of cron that the user names on the terminal; empty if there is none, or no answer. Standard input
+    may be the crontab."""
+    if not sys.stderr.isatty():
+        return ""
+    try:
+        with open(_TERMINAL, encoding="utf-8", errors="replace") as terminal:
+            while os.tcgetpgrp(terminal.fileno()) == os.getpgrp():  # a process in the background would be stopped
+                sys.stderr.write(f"{question} ")
+                sys.stderr.flush()
+                answer = terminal.readline().strip().lower()
+                if kinds := [kind for kind in _CRONS if kind.startswith(answer)]:
+                    return kinds[0] if answer else ""
+    except OSError:  # the process has no terminal of its own
+        return ""
+    return ""
 
 
 def _note(context: Context, text: str) -> None:
@@ -147,8 +235,9 @@ def _missing_variables() -> str:
 def _print_recorded(context: Context, arguments: Namespace) -> Exit:
     """Print one crontab with its commands recorded. What can't be decoded or wrapped stays as it is, because the output
     may replace the crontab at once."""
-    from dkronpy.importing.crontab_files import Given, crontab_of
-    from dkronpy.importing.crontab_matching import recorded
+    from dkronpy.importing.crontab_files import crontab_of
+    from dkronpy.importing.crontab_recording import recorded
+    from dkronpy.importing.lines import text_of
 
     if arguments.shadow or arguments.old_nodes:
         raise CommandError("--record imports nothing: leave out --shadow and --old-node, or --record", Exit.USAGE)
@@ -160,23 +249,26 @@ def _print_recorded(context: Context, arguments: Namespace) -> Exit:
     except OSError as error:
         raise CommandError(f"cannot read {name}: {error.strerror}", Exit.USAGE) from error
     try:
-        text = decoded(data)
+        text = text_of(data)
     except ValueError:
         text = data.decode(errors="surrogateescape")
     system = False if name == "-" and arguments.system is None else arguments.system  # `crontab -l` names no users
     try:
-        crontab = crontab_of(name, text, Given(system, arguments.user), partial(_note, context))
+        crontab = crontab_of(name, text, _given(arguments, system=system), partial(_note, context))
+        crontab = _completed(context, crontab, dict(arguments.names))
     except ValueError as error:
+        context.output.write_bytes(data)  # an empty output would replace the crontab, too
         raise CommandError(str(error), Exit.USAGE) from error
-    wrapped = recorded(crontab, arguments.prefix, _record_command(context, text))
+    wrapped = recorded(crontab, arguments.prefix, _record_command(context, crontab))
     for note in wrapped.notes:
         _note(context, note)
     context.output.write_bytes(wrapped.text.encode(errors="surrogateescape"))
     return Exit.OK
 
 
-def _record_command(context: Context, text: str) -> str:
+def _record_command(context: Context, crontab: Crontab) -> str:
     """Return the shell's text for `dkron record` with this `dkron`, because cron has another PATH, and this server."""
+    text, place = (crontab.text, "the crontab") if crontab.cron == "vixie" else ("", "the environment of crond")
     program = Path(sys.argv[0])
     if program.name != "dkron":  # such as `python -m dkronpy`
         program = Path(sys.executable).with_name("dkron")
@@ -187,7 +279,7 @@ def _record_command(context: Context, text: str) -> str:
         if file and variable not in text:
             words += [option, str(Path(file).absolute())]
     if context.token and "DKRON_API_TOKEN" not in text:
-        context.note("dkron: the server may want a token: set DKRON_API_TOKEN in the crontab")
+        context.note(f"dkron: the server may want a token: set DKRON_API_TOKEN in {place}")
     return shlex.join(words)
 
 

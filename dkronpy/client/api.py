@@ -361,7 +361,7 @@ class Client:
 
     def preview_crontab(self, text: str, options: Mapping[str, Any] | None = None) -> CrontabPreview:
         """Return the jobs that the lines of a crontab would become, and write nothing. The `options` may have `system`,
-        `user`, `timezone`, `tags`, `owner`, `prefix` and `names`."""
+        `cron`, `user`, `timezone`, `tags`, `owner`, `prefix` and `names`."""
         return self._ask("POST", "/v1/crontab/preview", body={**(options or {}), "text": text})
 
     def explain(self, name: str, at: str | None = None, *, minute: bool = False, around: int = 0) -> Explanation:

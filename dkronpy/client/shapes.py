@@ -339,6 +339,11 @@ class CrontabPreview(TypedDict):
 
     system: bool
     """Whether its lines were read as naming users, like those of /etc/crontab."""
+    cron: str
+    """The kind of cron whose rules were used: `vixie` (Debian's cron, cronie) or `busybox`."""
+    cron_question: str | None
+    """Set if neither the request nor the text names the kind of cron, and a line depends on it. Ask the user, and
+    repeat the request with `cron`."""
     lines: list[CrontabLine]
 
 

@@ -1,27 +1,36 @@
-"""Turns crontabs into jobs.
-
-This follows Debian's cron (Vixie's) and cronie. A line is an environment variable, or five fields (or a name) and a
-command. `%` ends the command and begins its standard input."""
+"""Turns crontabs into jobs. A line is an environment variable, or five fields (or a name) and a command."""
 
 from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from functools import partial
-from itertools import takewhile
 from typing import Final, NamedTuple
 
 from dkronpy.importing.changes import ChangeKind, ImportChange
+from dkronpy.importing.crontab_lines import (
+    RECORDING,
+    Entry,
+    account_of,
+    command_of,
+    entries,
+    for_shell,
+    further_fields,
+    is_unfinished,
+    legible,
+    unwrapped,
+    words_of,
+)
+from dkronpy.importing.crontab_names import wishes
 from dkronpy.importing.crontab_times import REBOOT, cron_fires, read_times
 from dkronpy.importing.dump import Json
-from dkronpy.importing.mapped import JobDraft, Mapped, payload, program_name, shell_line
+from dkronpy.importing.lines import check_text
+from dkronpy.importing.mapped import JobDraft, Mapped, payload, shell_line
 from dkronpy.model.fields import MAX_TEXT
-from dkronpy.model.moving import Counterpart, OldScheduler
+from dkronpy.model.moving import Counterpart, CronKind, OldScheduler
 from dkronpy.model.names import RECEIVERS, Names, spelled, told
-from dkronpy.model.times import rfc3339
 from dkronpy.schedule import ScheduleError, local_zone
-from dkronpy.schedule.cron import MONTH, WEEKDAY
 from dkronpy.schedule.zones import zone
 
 PATH: Final = "/usr/bin:/bin:/usr/sbin:/sbin:/usr/local/bin:/usr/local/sbin"
@@ -38,18 +47,9 @@ NO_USER: Final = ImportChange(
 _HOMELESS: Final = "nobody"
 """A user whose home often doesn't exist. Debian's cron then starts the job in another directory."""
 
-_VARIABLE: Final = re.compile(r"""\s*("[^"]*"|'[^']*'|[^\s="']+)\s*=\s*("[^"]*"|'[^']*'|(?!["']).*?)\s*""")
+_SHELL_NAME: Final = re.compile(r"[A-Za-z_]\w*", re.ASCII)
+_USER: Final = re.compile(r"\w[\w.@\\-]*\$?")
 _ASSIGNMENT: Final = re.compile(r"""\s*["']?[A-Za-z_]\w*["']?\s*=""", re.ASCII)
-_TIME: Final = re.compile(rf"(?:[*?\d,/#LW-]|{'|'.join((*MONTH.names.split(), *WEEKDAY.names.split()))})+", re.ASCII)
-"""What looks like a time field, also one of Quartz or Spring."""
-RECORDED: Final = re.compile(r"""\bdkron(?:py)?['"]?\s+record\s+(?:--\w+(?:=|\s+)(?>'[^']*'\s+|\S+\s+))*([\w-]+)""")
-"""A wrapped command up to its job's name."""
-_RECORDING: Final = re.compile(rf"(?:'[^']*|\S*(?:\s-m\s+)?){RECORDED.pattern}\s+--\s+")
-"""What `dkron import crontab --record` has put before a command."""
-_COMMAND: Final = re.compile(r"(?:[^\\%]|\\.)*\\?", re.DOTALL)
-"""A command up to its first `%` that has no backslash of its own before it."""
-TAKEN: Final = re.compile(r"[ \t]*# dkronpy took job (?P<job>\S+) at (?P<time>\d{4}-[\d-]+T[\d:.]+Z): ")
-"""What `dkron take` puts before a line."""
 _MAIL: Final = frozenset(
     {"MAILTO", "MAILFROM", "CONTENT_TYPE", "CONTENT_TRANSFER_ENCODING", "CRON_CORRECT_MAIL_HEADER"}
 )
@@ -68,95 +68,40 @@ class Crontab(NamedTuple):
     user: str = ""
     path: str = ""
     owner: str = ""
+    cron: CronKind = CronKind.VIXIE
+    fix: str = ""
+    """If `cron` is only a guess, how the user can name it."""
+    names: Mapping[int, str] = {}
+    """The names that the user has chosen, by the number of the line."""
 
 
 def read_crontabs(crontabs: Iterable[Crontab], prefix: str = "") -> list[Mapped]:
     """Return the jobs of crontabs. A line that can't be imported becomes a job with a problem."""
+    drafts = [draft for crontab in crontabs for draft in _drafts(crontab, prefix)]
+    unnamed = [draft for draft in drafts if draft.command and not draft.chosen]
+    for draft, wish in zip(unnamed, wishes([draft.command for draft in unnamed]), strict=True):
+        draft.wish = wish
     names = Names(prefix)
-    return [job for crontab in crontabs for job in _jobs(crontab, prefix, names)]
+    for draft in sorted(drafts, key=lambda draft: not draft.chosen):
+        draft.name = names.new(draft.wish)
+    return [draft.done() for draft in drafts]
 
 
-class Entry(NamedTuple):
-    """A line with a job. `env` are the variables above it. If `dkron take` has commented it out, `taken` is its job."""
-
-    number: int
-    line: str
-    env: dict[str, str]
-    taken: str = ""
-
-
-def taken_mark(job: str, time: int) -> str:
-    """Return what comments a line out for its job at `time` (ns)."""
-    return f"# dkronpy took job {job} at {rfc3339(time)}: "
-
-
-def entries(text: str) -> Iterator[Entry]:
-    """Yield the lines of a crontab that are neither comments nor variables, and those that jobs have taken."""
-    env: dict[str, str] = {}
-    for number, line in enumerate(text.split("\n"), 1):
-        mark = TAKEN.match(line)
-        stripped = line[mark.end() if mark else 0 :].strip(" \t\r")
-        if not stripped or stripped.startswith("#"):
-            continue
-        if mark:
-            yield Entry(number, stripped, env, mark["job"])
-        elif variable := _variable(stripped):
-            env = {**env, variable[0]: variable[1]}
-        else:
-            yield Entry(number, stripped, env)
-
-
-def words_of(line: str, count: int) -> list[str]:
-    """Split a line into its time (five fields or a name), up to `count` further words, and the rest."""
-    line = line.removeprefix("-")  # tells cron not to log the run
-    fields = 1 if line.startswith("@") else 5
-    parts = line.split(None, fields + count)
-    return [" ".join(parts[:fields]), *parts[fields:]]
-
-
-def command_of(text: str) -> tuple[str, str]:
-    """Split a command at the `%` that begins its standard input."""
-    match = _COMMAND.match(text)
-    end = match.end() if match else 0
-    return text[:end], text[end:]
-
-
-def account_of(word: str) -> str:
-    """Return a user's name without the group or login class that follows it."""
-    return word.partition(":")[0].partition("/")[0]
-
-
-def unwrapped(command: str) -> str:
-    """Return a command without the `dkron record` before it."""
-    recorded = _RECORDING.match(command)
-    return command[recorded.end() :] if recorded else command
-
-
-def _jobs(crontab: Crontab, prefix: str, names: Names) -> Iterator[Mapped]:
-    last = crontab.text.count("\n") + 1  # cron ignores a line that has no end
-    for entry in entries(crontab.text):
+def _drafts(crontab: Crontab, prefix: str) -> Iterator[JobDraft]:
+    last = crontab.text.count("\n") + 1  # Vixie's cron ignores a line that has no end
+    for entry in entries(crontab.text, crontab.cron):
         draft = JobDraft("", "cron", f"{crontab.name}, line {entry.number}", wish=f"line-{entry.number}")
+        if name := crontab.names.get(entry.number) or re.sub("-+", "-", spelled(entry.name)).strip("-"):
+            draft.wish, draft.chosen = name, True
         try:
             _job(entry, crontab, prefix, draft)
         except ValueError as error:
             draft.problem = f"{draft.place}: {error}"
-        if entry.number == last:
+        if entry.number == last and crontab.cron is CronKind.VIXIE:
             draft.note(ChangeKind.MEANING, "cron ignored this line, because it has no line end; here it runs")
         if entry.taken:
-            draft.wish = entry.taken.removeprefix(spelled(prefix))
-        draft.name = names.new(draft.wish)
-        yield draft.done()
-
-
-def _variable(line: str) -> tuple[str, str] | None:
-    match = _VARIABLE.fullmatch(line)
-    if match is None or line[0] in "*@0123456789":
-        return None
-    return _unquoted(match[1]), _unquoted(match[2])
-
-
-def _unquoted(text: str) -> str:
-    return text[1:-1] if len(text) > 1 and text[0] == text[-1] and text[0] in "\"'" else text
+            draft.wish, draft.chosen = entry.taken.removeprefix(spelled(prefix)), True
+        yield draft
 
 
 def _job(entry: Entry, crontab: Crontab, prefix: str, draft: JobDraft) -> None:
@@ -166,24 +111,56 @@ def _job(entry: Entry, crontab: Crontab, prefix: str, draft: JobDraft) -> None:
     if len(words) <= crontab.system:
         fields = "a name" if draft.schedule.startswith("@") else "five fields"
         raise ValueError(f"the line needs {fields}{', a user' if crontab.system else ''} and a command")
-    user = account_of(words[0] if crontab.system else crontab.user)
-    text = _without_options(words[-1], draft)
-    command, rest = command_of(text)
-    stdin = re.sub(r"(\\?)%", lambda match: "%" if match[1] else "\n", rest[1:])
-    command = re.sub(r"\\(.)", lambda match: "%" if match[1] == "%" else match[0], command, flags=re.DOTALL)
-    recorded, command = _RECORDING.match(command), unwrapped(command)
-    draft.wish = recorded[1].removeprefix(spelled(prefix)) if recorded else program_name(command)
+    user, written = account_of(words[0] if crontab.system else crontab.user), legible(words[-1])
+    text = _without_options(written, draft)
+    command, stdin = for_shell(text, crontab.cron)
+    draft.command = unwrapped(command)
+    if recorded := RECORDING.match(command):
+        draft.wish, draft.chosen = recorded[1].removeprefix(spelled(prefix)), True
+    if not draft.command and crontab.cron is CronKind.BUSYBOX:
+        raise ValueError("the line has a comment, but no command")
+    check_text(f"{draft.schedule} {user} {written}")
     if not draft.schedule.startswith("@"):
         _check_count(" ".join(words))
-    if r"\\" in command:
+    if crontab.system and not _USER.fullmatch(user):
+        raise ValueError(f"{words[0][:40]!r} is not a user: write one before the command, as in the other lines")
+    if crontab.cron is CronKind.BUSYBOX:
+        _as_busybox(draft, entry, written)
+    else:
+        _as_vixie(draft, text, crontab.fix)
+    _schedule(draft, entry.env, crontab.cron)
+    _run(draft, stdin, user, entry.env, crontab.cron)
+    if draft.schedule != REBOOT:  # it has no fires to compare, so it stays with cron
+        draft.counterpart = Counterpart(OldScheduler.CRON, written, crontab.path, user or crontab.owner, draft.schedule)
+
+
+def _as_vixie(draft: JobDraft, text: str, fix: str) -> None:
+    """Report what is special to this cron. With a `fix`, the crontab may be another one's. Raises ValueError."""
+    command, rest = command_of(text)
+    if rest and is_unfinished(command):
+        if fix:
+            raise ValueError(f"only BusyBox's crond passes % on; others end the command at {command[-30:]!r}: {fix}")
+        draft.note(ChangeKind.MEANING, r"% ends the command too early, as in cron: write \% in the crontab")
+    if r"\\" in draft.command:
         text = r"the command contains \\: cronie passes on both backslashes, as here, but Debian's cron only one"
         draft.note(ChangeKind.MEANING, text)
-    _schedule(draft, entry.env)
-    _run(draft, command, stdin if stdin.endswith("\n") or not stdin else f"{stdin}\n", user, entry.env)
-    if draft.schedule != REBOOT:  # it has no fires to compare, so it stays with cron
-        draft.counterpart = Counterpart(
-            OldScheduler.CRON, words[-1], crontab.path, user or crontab.owner, draft.schedule
-        )
+
+
+def _as_busybox(draft: JobDraft, entry: Entry, text: str) -> None:
+    """Set and report what is special to this cron. Raises ValueError for a line that it doesn't run."""
+    if entry.line.startswith("-") or text.startswith("-"):
+        raise ValueError("BusyBox's crond can't run a line with - before its time or its command: remove the option")
+    command, rest = command_of(text, CronKind.BUSYBOX)
+    if rest and (is_unfinished(command) or not command[-1].isspace()):
+        draft.note(ChangeKind.MEANING, f"BusyBox's crond ends the command at #, so {rest[:40]!r} is left out here, too")
+    if entry.ignored:
+        names = ascii(", ".join(entry.ignored))[1:-1]
+        draft.note(ChangeKind.LEFT_OUT, f"BusyBox's crond ignores {names} in a crontab, and so does the job")
+    if "PATH" in entry.env:
+        draft.note(ChangeKind.MEANING, "the job has the crontab's PATH, which older versions of BusyBox ignore")
+    draft.note(ChangeKind.MEANING, "BusyBox's crond passed its own environment on: add what the job needs to its env")
+    draft.document["concurrency"] = "forbid"  # it skips a fire while the line's command is running
+    draft.only_new = ("concurrency",)
 
 
 def _without_options(text: str, draft: JobDraft) -> str:
@@ -199,15 +176,14 @@ def _without_options(text: str, draft: JobDraft) -> str:
 
 def _check_count(text: str) -> None:
     """Raise ValueError if more time fields follow the first five."""
-    more = len([*takewhile(_TIME.fullmatch, text.split(None, 2)[:2])])
-    if more:
+    if more := further_fields(text):
         fix = "the seconds at the start and the year at the end" if more == 2 else "the seconds or the year"
         raise ValueError(
             f"the line has {5 + more} time fields, but cron has five, which begin with minutes: remove {fix}"
         )
 
 
-def _schedule(draft: JobDraft, env: dict[str, str]) -> None:
+def _schedule(draft: JobDraft, env: dict[str, str], cron: CronKind) -> None:
     timezone = env.get("CRON_TZ", "")
     if timezone:
         try:
@@ -227,7 +203,7 @@ def _schedule(draft: JobDraft, env: dict[str, str]) -> None:
             "@reboot ran when the machine started, which has no equivalent here: it becomes @manually",
         )
         return
-    times = read_times(draft.schedule)
+    times = read_times(draft.schedule, cron)
     draft.document["schedule"] = times.schedule
     for text in times.rewritten:
         draft.note(ChangeKind.FIELDS, text)
@@ -246,12 +222,20 @@ def _schedule(draft: JobDraft, env: dict[str, str]) -> None:
             f"RANDOM_DELAY={delay}: the delay changed when cron started; here it is derived from the job's name",
         )
     if not times.drawn and not int(delay):
-        draft.source_fires = partial(cron_fires, draft.schedule, timezone or local_zone())
+        draft.source_fires = partial(cron_fires, draft.schedule, timezone or local_zone(), cron=cron)
 
 
-def _run(draft: JobDraft, command: str, stdin: str, user: str, env: dict[str, str]) -> None:
-    shell = env.get("SHELL", "/bin/sh")
-    variables = {"PATH": PATH, "SHELL": shell, **{key: env[key] for key in env if key not in _OWN}}
+def _run(draft: JobDraft, stdin: str, user: str, env: dict[str, str], cron: CronKind) -> None:
+    command, shell = draft.command, env.get("SHELL", "/bin/sh")
+    variables = {"PATH": PATH, "SHELL": shell}
+    for name, value in env.items():
+        if not _SHELL_NAME.fullmatch(name):
+            draft.note(ChangeKind.LEFT_OUT, f"the variable {name[:40]!r} is left out: a shell can't read such a name")
+            continue
+        if name not in _OWN:
+            variables[name] = value
+        if name in variables or name == "MAILTO":
+            check_text(value, f"the variable {name} above it")
     before: list[str] = []
     if home := env.get("HOME"):
         before.append(f"cd {shlex.quote(home)} || exit 1")
@@ -270,7 +254,11 @@ def _run(draft: JobDraft, command: str, stdin: str, user: str, env: dict[str, st
     draft.document |= {"executor": "shell", "executor_config": config}
     draft.former_config = _former(config, path="PATH" not in env)
     draft.document["metadata"] = {"imported_from": draft.place, "imported_command": command[:MAX_TEXT]}
-    _mail(draft, env.get("MAILTO", user or "its owner"))
+    draft.only_new += RECEIVERS
+    if cron is CronKind.BUSYBOX:
+        draft.document["metadata"]["imported_cron"] = cron.value
+    if cron is CronKind.VIXIE or "MAILTO" in env:
+        _mail(draft, env.get("MAILTO", user or "its owner"))
 
 
 def _former(config: Json, *, path: bool) -> Json:
@@ -289,7 +277,6 @@ def _mail(draft: JobDraft, mailto: str) -> None:
     """If the job fails, notify those who got cron's mail."""
     fields = told(mailto)
     draft.document |= fields
-    draft.only_new = RECEIVERS
     if address := fields.get("owner_email"):
         text = f"cron mailed all output to {address}; here they get a mail when the job fails and when it works again"
         draft.note(ChangeKind.MEANING, text)

@@ -6,6 +6,7 @@ import os
 import pwd
 import re
 import shutil
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from enum import Enum, auto
 from functools import cache
@@ -14,9 +15,14 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from dkronpy.files.text import STANDARD_INPUT
-from dkronpy.importing.crontab import PATH, Crontab, entries, words_of
+from dkronpy.importing.crontab import PATH, Crontab
+from dkronpy.importing.crontab_kinds import machine_cron, text_cron
+from dkronpy.importing.crontab_lines import Entry, entries, further_fields, words_of
+from dkronpy.importing.crontab_names import INTERPRETER
 from dkronpy.importing.crontab_times import REBOOT, read_times
+from dkronpy.importing.lines import ODD
 from dkronpy.importing.mapped import BUILTIN
+from dkronpy.model.moving import CronKind
 
 # ---- Decides by a crontab's content whether its lines have a column with users.
 
@@ -30,10 +36,8 @@ _SCRIPT: Final = re.compile(r"(?:if|for|while|case|test|cd|\[+)\s")
 _ARGUMENT: Final = re.compile(r"[|&;<>)%]|-(?!n\s)")
 """How no command begins."""
 
-_INTERPRETER: Final = re.compile(r"(?:php|python|perl|ruby|node|java)[0-9.]*")
-"""Programs that run a file. The crontab's machine may have them."""
-LAUNCHER: Final = re.compile(
-    rf"{_INTERPRETER.pattern}|(?:ba|da|z)?sh|chronic|env|exec|flock|ionice|nice|nohup|sudo|timeout"
+_LAUNCHER: Final = re.compile(
+    rf"{INTERPRETER.pattern}|(?:ba|da|z)?sh|chronic|env|exec|flock|ionice|nice|nohup|sudo|timeout"
 )
 """Programs that run another one."""
 _SERVICE: Final = re.compile(r"(?:apache|nobody|postgres|www-data)(?:[:/].*)?")
@@ -50,7 +54,7 @@ class Surroundings(NamedTuple):
 
 @cache
 def _is_program(word: str, path: str) -> bool:
-    return bool(BUILTIN.fullmatch(word) or _INTERPRETER.fullmatch(word)) or shutil.which(word, path=path) is not None
+    return bool(BUILTIN.fullmatch(word) or INTERPRETER.fullmatch(word)) or shutil.which(word, path=path) is not None
 
 
 @cache
@@ -63,7 +67,7 @@ def _is_account(word: str) -> bool:
 
 
 def _is_usual_program(word: str, _path: str) -> bool:
-    return bool(BUILTIN.fullmatch(word) or LAUNCHER.fullmatch(word))
+    return bool(BUILTIN.fullmatch(word) or _LAUNCHER.fullmatch(word))
 
 
 def _is_usual_account(word: str) -> bool:
@@ -88,27 +92,43 @@ class _IsUser(Enum):
     NO = auto()
 
 
+def is_script(text: str) -> bool:
+    """Whether a text is a script. A crontab can begin with `#!`, too."""
+    return text.startswith("#!") and not any(map(_has_time, entries(text)))
+
+
 def has_users(text: str, machine: Surroundings = _HERE) -> bool:
-    """Whether the lines name users before their commands. Raises ValueError if it is unclear."""
-    signs: dict[_IsUser, tuple[int, str, str]] = {}
-    for entry in islice(entries(text), _ENOUGH):
-        time, *words = words_of(entry.line, 1)
-        try:
-            if time != REBOOT:
-                read_times(time)
-        except ValueError:
-            continue
-        if words:
+    """Whether the lines name users before their commands. A single line doesn't count against several others. Raises
+    ValueError if it is unclear."""
+    signs: defaultdict[_IsUser, list[tuple[int, str, str]]] = defaultdict(list)
+    for entry in filter(_has_time, islice(entries(text), _ENOUGH)):
+        if words := words_of(entry.line, 1)[1:]:
             word, rest = words[0], " ".join(words[1:])
-            signs.setdefault(_is_user(word, rest, entry.env.get("PATH", PATH), machine), (entry.number, word, rest))
-    sure = signs.get(_IsUser.YES)
-    if sure and _IsUser.NO not in signs:
-        return True
-    unsure = sure or (None if _IsUser.NO in signs else signs.get(_IsUser.PERHAPS))
-    if unsure is None:
+            if not ODD.search(word):
+                sign = _is_user(word, rest, entry.env.get("PATH", PATH), machine)
+                signs[sign].append((entry.number, word, rest))
+    yes, perhaps, no = signs[_IsUser.YES], signs[_IsUser.PERHAPS], signs[_IsUser.NO]
+    if len(yes) == 1 and len(no) > 1:
         return False
-    number, user, command = unsure
+    alike = max(Counter(word for _, word, _ in perhaps).values(), default=0)
+    against = len(no) > 1 or (bool(no) and (len(yes) + len(perhaps) if yes else alike) < 2)
+    if yes and not against:
+        return True
+    unsure = yes if against else perhaps
+    if not unsure:
+        return False
+    number, user, command = unsure[0]
     raise ValueError(f"line {number} may run {command[:60]!r} as the user {user}, or the program {user!r}")
+
+
+def _has_time(entry: Entry) -> bool:
+    time, *rest = words_of(entry.line, 0)
+    try:
+        if time != REBOOT:
+            read_times(time)
+    except ValueError:
+        return False
+    return not further_fields("".join(rest))
 
 
 def _is_user(word: str, rest: str, path: str, machine: Surroundings) -> _IsUser:
@@ -138,6 +158,7 @@ SPOOLS: Final = tuple(
     map(Path, ("/var/spool/cron", "/var/spool/cron/crontabs", "/var/spool/cron/tabs", "/etc/crontabs"))
 )
 """Where cron keeps the crontabs of users, each under the user's name."""
+_ROOT: Final = Path("/")
 _DEBIAN: Final = Path("/etc/debian_version")
 _SCRIPTS: Final = re.compile(r"cron\.(?:hourly|daily|weekly|monthly)")
 _LEFT_OVER: Final = re.compile(r"#.*|.*(?:~|\.rpmsave|\.rpmorig|\.rpmnew|\.dpkg-\w+)", re.DOTALL)
@@ -151,10 +172,11 @@ Note = Callable[[str], None]
 
 class Given(NamedTuple):
     """What the user said about the crontabs. `system`: whether their lines name users; None if not given. `user`: who
-    owns the others."""
+    owns the others. `cron`: which kind reads them."""
 
     system: bool | None = None
     user: str = ""
+    cron: CronKind | None = None
 
 
 def find_crontabs(names: Iterable[str], given: Given, read: Callable[[str], str], note: Note) -> Iterator[Crontab]:
@@ -163,7 +185,7 @@ def find_crontabs(names: Iterable[str], given: Given, read: Callable[[str], str]
     for name in names:
         for file in _files(name, note):
             text = read(file)
-            if text.startswith("#!"):
+            if is_script(text):
                 raise ValueError(f"{file} is a script, not a crontab: import the crontab that runs it")
             yield crontab_of(file, text, given, note)
 
@@ -173,6 +195,7 @@ def crontab_of(file: str, text: str, given: Given, note: Note) -> Crontab:
     Raises ValueError if it is unclear."""
     path = Path(os.path.abspath(file))
     crontab = _with_users(STANDARD_INPUT if file == "-" else file, path, text, given, note)
+    crontab = _with_cron(crontab, path, given)
     if path.parent in SPOOLS:
         return crontab._replace(owner=path.name)
     return crontab._replace(path="" if file == "-" else str(path), owner=own_name())
@@ -191,6 +214,16 @@ def is_dropped(name: str, *, debian: bool) -> bool:
     return not _PLAIN.fullmatch(name) and (debian or name.startswith(".") or bool(_LEFT_OVER.fullmatch(name)))
 
 
+def _with_cron(crontab: Crontab, path: Path, given: Given) -> Crontab:
+    """Return a crontab with its kind of cron. If nothing tells that, guess that it is this machine's."""
+    here = machine_cron(_ROOT)
+    by_place = here if path.parent in SPOOLS else None
+    by_name = CronKind.BUSYBOX if path.match("etc/crontabs/*") else None
+    if cron := given.cron or by_place or by_name or text_cron(crontab.text, system=crontab.system):
+        return crontab._replace(cron=cron)
+    return crontab._replace(cron=here or CronKind.VIXIE, fix="give --cron busybox or --cron vixie")
+
+
 def _with_users(name: str, path: Path, text: str, given: Given, note: Note) -> Crontab:
     if given.system is not None:
         return Crontab(name, text, given.system, given.user)
@@ -198,6 +231,8 @@ def _with_users(name: str, path: Path, text: str, given: Given, note: Note) -> C
         return Crontab(name, text, system=True)
     if path.parent in SPOOLS:
         return Crontab(name, text, user=given.user or path.name)
+    if given.cron is CronKind.BUSYBOX:
+        return Crontab(name, text, user=given.user)
     try:
         system = has_users(text)
     except ValueError as error:

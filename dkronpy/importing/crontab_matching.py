@@ -1,24 +1,24 @@
-"""Matches the lines of a crontab with jobs, and wraps them in `dkron record`."""
+"""Matches the lines of a crontab with the jobs of an earlier import, so that each line keeps its job.
+
+A crontab has no names. Without this, a new line or a new release could give its jobs other ones."""
 
 from __future__ import annotations
 
 import base64
+import dataclasses
 import re
 import shlex
 from collections import defaultdict, deque
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
 from dkronpy.files.text import STANDARD_INPUT
-from dkronpy.importing.crontab import RECORDED, Crontab, command_of, entries, read_crontabs
-from dkronpy.importing.mapped import BUILTIN, Mapped, program_name, renamed
+from dkronpy.importing.changes import ChangeKind, ImportChange
+from dkronpy.importing.crontab_names import work_of
+from dkronpy.importing.mapped import Mapped, program_name, renamed
 from dkronpy.model.fields import MAX_TEXT
-from dkronpy.model.names import Names, name_for, spelled, unnumbered
-
-# ---- Matches the lines of a crontab with the jobs of an earlier import, so that each line keeps its job.
-#
-# A crontab has no names. Its jobs are named after their programs and numbered, so without this, a removed line would
-# give the later ones each other's names.
+from dkronpy.model.names import Names, is_made_from, name_for, spelled
 
 _PLACE: Final = re.compile(r"(.+), line \d+", re.DOTALL)
 _START: Final = re.compile(r"cd (?:[^\n]* \|\| exit 1|/)\n")
@@ -42,18 +42,22 @@ class _Line(NamedTuple):
     """A line of a crontab, as its job describes it."""
 
     name: str
-    program: str
-    """The name without its number."""
     place: str
     command: str
     stdin: bytes
     user: str
     when: tuple[str, str]
     tags: frozenset[tuple[str, str]]
+    cron: str
 
     @property
     def file(self) -> str:
         return self.place.rpartition(", line ")[0]
+
+    @property
+    def start(self) -> str:
+        """The start of its command, which every cron reads alike."""
+        return re.split(r"[\\%#]", self.command)[0].rstrip()
 
     def may_be(self, old: _Line) -> bool:
         """Whether this can be an earlier line after a change. Two users' crontabs can have equal lines."""
@@ -61,49 +65,84 @@ class _Line(NamedTuple):
         return same_file or not self.user or not old.user or self.user == old.user
 
 
-_SIGNS: Final[tuple[Callable[[_Line], Hashable], ...]] = (
-    lambda line: (line.command, line.stdin, line.user, line.tags, line.when),
-    lambda line: (line.command, line.stdin, line.user, line.tags),
-    lambda line: (line.command, line.stdin, line.program),
-    lambda line: (line.place, line.tags, line.program),
-)
-"""What a line and its job have in common, from the surest sign to the weakest: everything; all but the time; only the
-command, for another user or on other nodes; only the place, with another command."""
-_COMMAND_SIGNS: Final[tuple[Callable[[_Line], Hashable], ...]] = (
-    _SIGNS[0],
-    lambda line: (line.command, line.stdin, line.when),
-    lambda line: (line.command, line.stdin),
-)
+class _Sign(NamedTuple):
+    """The fields that a line and its job have in common, and what else must be true of the line's index and the job."""
+
+    common: str
+    holds: Callable[[int, _Line], bool] | None = None
+
+
+def _recut(lines: Mapping[int, _Line], common: str) -> _Sign:
+    """Return the sign of a line that was imported as that of another kind of cron, which cuts commands elsewhere."""
+
+    def holds(index: int, old: _Line) -> bool:
+        return lines[index].cron != old.cron
+
+    return _Sign(f"start {common}", holds)
+
+
+def _signs(jobs: Sequence[Mapped], lines: Mapping[int, _Line], prefix: str) -> tuple[_Sign, ...]:
+    """Return the signs from the surest to the weakest: everything; all but the time; the start of the command; the
+    chosen name; only the command, for another user or on other nodes; only the place."""
+
+    def chosen(index: int, _old: _Line) -> bool:
+        return jobs[index].chosen
+
+    def named(index: int, old: _Line) -> bool:
+        return _may_be_named(jobs[index], old, prefix)
+
+    return (
+        _Sign("command stdin user tags when"),
+        _Sign("command stdin user tags"),
+        _recut(lines, "file tags when"),
+        _recut(lines, "file tags"),
+        _Sign("name file tags", chosen),
+        _Sign("command stdin", named),
+        _Sign("place tags", named),
+    )
+
+
+def _may_be_named(job: Mapped, old: _Line, prefix: str) -> bool:
+    """Whether an import of this line may have given a job its name. Up to release 0.2, that was its first word."""
+    wishes = [job.wish, *([] if job.chosen else [program_name(job.command)])]
+    if any(is_made_from(old.name, name_for(prefix + wish)) for wish in wishes):
+        return True
+    work = work_of(job.command).name
+    return f"{old.name}-".startswith(f"{spelled(prefix)}{work}-") and work_of(old.command).name == work
 
 
 def match_jobs(
-    found: Sequence[Mapped], stored: Iterable[Mapping[str, Any]], origin: Origin
+    jobs: Sequence[Mapped], stored: Iterable[Mapping[str, Any]], origin: Origin
 ) -> tuple[list[Mapped], list[Mapped]]:
     """Return the jobs of crontabs under the names that they have on the server, and the server's jobs that the crontabs
     no longer have. `stored` are all jobs on the server."""
     prefix = spelled(origin.prefix)
     known = [line for job in stored if job["name"].startswith(prefix) and (line := _line(job, job["name"]))]
     if not known:
-        return [*found], []
-    lines = {
-        number: line
-        for number, job in enumerate(found)
-        if (line := _line(job.document, name_for(origin.prefix + job.wish)))
-    }
-    names, known = _paired(lines, known, _SIGNS)
+        return [*jobs], []
+    lines = {index: line for index, job in enumerate(jobs) if (line := _line(job.document, job.name))}
+    names, known = _paired(lines, known, _signs(jobs, lines, origin.prefix))
     new = Names(origin.prefix, [*names.values(), *(line.name for line in known)])
-    named = [renamed(job, names.get(number) or new.new(job.wish)) for number, job in enumerate(found)]
-    unread = {name_for(origin.prefix + job.wish) for job in found if job.problem}
+    for index in sorted(set(range(len(jobs))) - set(names), key=lambda index: (not jobs[index].chosen, index)):
+        names[index] = new.new(jobs[index].wish)
+    unread = [job for job in jobs if job.problem]
     users = {line.user for line in lines.values()}
     gone = [
         Mapped(line.name, {}, "cron", line.place)
         for line in known
         if origin.has(line.file)
         and line.tags == frozenset(origin.tags.items())
-        and line.program not in unread
         and (line.file != STANDARD_INPUT or line.user in users)
+        and not any(_may_be_named(job, line, origin.prefix) for job in unread)
     ]
-    return named, gone
+    return [_with_name(job, names[index]) for index, job in enumerate(jobs)], gone
+
+
+def _with_name(job: Mapped, name: str) -> Mapped:
+    if job.chosen and name != job.name and not job.problem:
+        text = f"it is not called {job.name}, because an import renames no job: delete the old one first"
+        job = dataclasses.replace(job, changes=(*job.changes, ImportChange(ChangeKind.NAME, text)))
+    return renamed(job, name)
 
 
 def earlier_jobs(documents: Sequence[Mapping[str, Any]], stored: Iterable[Mapping[str, Any]]) -> dict[int, str]:
@@ -111,23 +150,25 @@ def earlier_jobs(documents: Sequence[Mapping[str, Any]], stored: Iterable[Mappin
     count, because they say nothing about a pasted crontab."""
     lines = {number: line for number, job in enumerate(documents) if (line := _line(job, ""))}
     known = [line for job in stored if (line := _line(job, job["name"]))]
-    return _paired(lines, known, _COMMAND_SIGNS)[0]
+    signs = map(_Sign, ("command stdin user tags when", "command stdin when", "command stdin"))
+    return _paired(lines, known, [*signs, _recut(lines, "when")])[0]
 
 
 def _paired(
-    lines: Mapping[int, _Line], known: list[_Line], signs: Iterable[Callable[[_Line], Hashable]]
+    lines: Mapping[int, _Line], known: list[_Line], signs: Iterable[_Sign]
 ) -> tuple[dict[int, str], list[_Line]]:
     """Return the name of the known job for each line that has one, and the jobs that are left."""
     names: dict[int, str] = {}
-    for sign in signs:
+    for fields, holds in signs:
+        common = attrgetter(*fields.split())
         jobs: defaultdict[Hashable, deque[_Line]] = defaultdict(deque)
         for line in known:
-            jobs[sign(line)].append(line)
-        for number, line in lines.items():
-            same = jobs.get(sign(line), ()) if number not in names else ()
-            if old := next(filter(line.may_be, same), None):
-                jobs[sign(line)].remove(old)
-                names[number] = old.name
+            jobs[common(line)].append(line)
+        for index, line in lines.items():
+            same = jobs.get(common(line), ()) if index not in names else ()
+            if old := next((old for old in same if line.may_be(old) and (not holds or holds(index, old))), None):
+                jobs[common(line)].remove(old)
+                names[index] = old.name
         taken = set(names.values())
         known = [line for line in known if line.name not in taken]
     return names, known
@@ -142,13 +183,13 @@ def _line(job: Mapping[str, Any], name: str) -> _Line | None:
         return None
     return _Line(
         name,
-        unnumbered(name),
         place,
         metadata.get("imported_command") or _command(config["command"])[:MAX_TEXT],
         base64.b64decode(config.get("payload", "")).rstrip(b"\n"),
         config.get("su", ""),
         (job["schedule"], job.get("timezone", "")),
         frozenset((job.get("tags") or {}).items()),
+        metadata.get("imported_cron", ""),
     )
 
 
@@ -163,103 +204,3 @@ def _command(script: str) -> str:
         if len(words) == 4 and words[2] == "-c":
             return words[3]
     return script
-
-
-# ---- Wraps each command of a crontab in `dkron record`. cron keeps running them, and everything else stays as it is.
-
-_MAX_COMMAND: Final = 998
-"""The longest command (bytes) that Vixie's cron accepts."""
-_SHELLS: Final = frozenset({"ash", "bash", "csh", "dash", "fish", "ksh", "mksh", "sh", "tcsh", "zsh"})
-"""Shells that read a text in single quotes alike."""
-
-_PARTS: Final = re.compile(r"(\s*-?(?:@\S+|\S+(?:[ \t]+\S+){4})[ \t]+(?:-n[ \t]+)?)(\S.*)", re.DOTALL)
-_SYSTEM_PARTS: Final = re.compile(r"(\s*-?(?:@\S+|\S+(?:[ \t]+\S+){4})[ \t]+\S+[ \t]+(?:-n[ \t]+)?)(\S.*)", re.DOTALL)
-"""What precedes the command, with cronie's option -n, and the command."""
-_SCHEDULE: Final = re.compile(r"--schedule(?:=|\s+)(?:'[^']*'|\S+)")
-
-_PROGRAM: Final = re.compile(r"[A-Za-z0-9_./~+-]+")
-_OPERATOR: Final = re.compile(r"[;|&()`]")
-_REDIRECTION: Final = re.compile(r"[0-9]*[<>]&[0-9-]+|&>>?")
-"""Redirections with a character that is otherwise an operator."""
-
-
-class Recorded(NamedTuple):
-    """The new crontab, and notes on the lines that stay as they are."""
-
-    text: str
-    notes: list[str]
-
-
-def recorded(crontab: Crontab, prefix: str, program: str) -> Recorded:
-    """Return the crontab with each command wrapped in `program`, the shell's text for `dkron record`.
-
-    The jobs have the names that an import gives them. Commands that are wrapped already only get their new schedule."""
-    text = crontab.text
-    names = Names(prefix, (match[1] for match in RECORDED.finditer(text)))
-    lines = text.split("\n")
-    notes: list[str] = []
-    for entry, job in zip(entries(text), read_crontabs([crontab], prefix), strict=True):
-        if entry.taken:
-            continue
-        place = entry.number - 1
-        if match := RECORDED.search(lines[place]):
-            lines[place] = _rescheduled(lines[place], match, job)
-            continue
-        try:
-            shell = entry.env.get("SHELL", "/bin/sh")
-            lines[place] = _wrapped(lines[place], shell, program, job, names, system=crontab.system)
-        except ValueError as error:
-            notes.append(f"{job.place} stays as it is: {error}")
-    return Recorded("\n".join(lines), notes)
-
-
-def _wrapped(line: str, shell: str, program: str, job: Mapped, names: Names, *, system: bool) -> str:
-    """Return a line with its command wrapped. Raises ValueError if that is not possible."""
-    parts = (_SYSTEM_PARTS if system else _PARTS).fullmatch(line)
-    if parts is None:
-        raise ValueError("it has no command")
-    before, command = parts.groups()
-    if r"\\%" in command:
-        raise ValueError(r"not every cron reads \\% alike")
-    if shell.rpartition("/")[2] not in _SHELLS:
-        raise ValueError(f"{shell} may not be a shell")
-    command, rest = command_of(command)
-    if not rest:
-        rest = command[len(command.rstrip()) :]
-        command = command.rstrip()
-    name = names.new(program_name(command.replace(r"\%", "%")))
-    if not _is_simple(command):
-        quoted = command.replace("'", r"'\''")
-        command = f"{shlex.quote(shell)} -c '{quoted}'"
-    settings = _settings(job)
-    for chosen in (settings, settings[:0]):
-        start = " ".join([program, *chosen, name, "-- "]).replace("%", r"\%")
-        if len((start + command + rest).encode(errors="surrogateescape")) <= _MAX_COMMAND:
-            return before + start + command + rest
-    raise ValueError(f"with dkron record, the command would be longer than the {_MAX_COMMAND} bytes that cron allows")
-
-
-def _is_simple(command: str) -> bool:
-    """Whether the command needs no shell of its own. Its redirections then belong to `dkron record`, which so records
-    what goes to a log or to /dev/null."""
-    program = command.partition(" ")[0]
-    if not _PROGRAM.fullmatch(program) or BUILTIN.fullmatch(program):
-        return False
-    return not _OPERATOR.search(_REDIRECTION.sub(" ", command))
-
-
-def _settings(job: Mapped) -> list[str]:
-    """Return the options with the job's schedule, if it has one that this server can follow."""
-    if job.problem or job.source_fires is None:
-        return []
-    fields = ((name, job.document.get(name)) for name in ("schedule", "timezone"))
-    return [f"--{name} {shlex.quote(str(value))}" for name, value in fields if value]
-
-
-def _rescheduled(line: str, match: re.Match[str], job: Mapped) -> str:
-    """Return a wrapped line with the schedule that its fields have now."""
-    old, settings = _SCHEDULE.search(match[0]), _settings(job)
-    if old is None or not settings:
-        return line
-    start = match.start()
-    return line[: start + old.start()] + settings[0] + line[start + old.end() :]

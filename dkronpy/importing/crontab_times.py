@@ -1,6 +1,6 @@
 """Reads the time fields of crontabs, and computes when cron itself would fire.
 
-This follows Debian's cron (Vixie's) and cronie, which also knows `a~b`."""
+This follows Debian's cron (Vixie's) and cronie, which also knows `a~b`, or else BusyBox's crond."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from datetime import date
 from itertools import islice, product
 from typing import Final, NamedTuple
 
+from dkronpy.model.moving import CronKind
 from dkronpy.model.units import SECOND
 from dkronpy.schedule import ScheduleError
 from dkronpy.schedule.cron import DAY_OF_MONTH, HOUR, MINUTE, MONTH, WEEKDAY, Field, expand
@@ -54,13 +55,24 @@ class Times(NamedTuple):
     drawn: bool
     values: tuple[Values, ...]
 
+    @property
+    def fires(self) -> tuple[object, ...]:
+        """What decides when it fires, however the fields are written."""
+        minutes, hours, days, months, weekdays = self.values
+        join = all if days.star or weekdays.star else any
+        dates = product(range(1, 32), range(7))
+        due = [(day, weekday) for day, weekday in dates if join((day in days.numbers, weekday in weekdays.numbers))]
+        return minutes.numbers, hours.numbers, months.numbers, due
+
 
 @functools.lru_cache(maxsize=16384)
-def read_times(text: str) -> Times:
+def read_times(text: str, cron: CronKind = CronKind.VIXIE) -> Times:
     """Read five fields, or a name such as `@daily`. Raises ValueError, which names the field."""
     if text.startswith("@") and text not in _NAMED:
         raise ValueError(f"{text} is unknown: use one of {', '.join((*_NAMED, REBOOT))}")
     given = _NAMED.get(text, text).split()
+    if cron is CronKind.BUSYBOX:
+        return _busybox_times(given)
     meant = [_values(part, place) for part, place in zip(given, _FIELDS, strict=True)]
     written = [_written(*both) for both in zip(given, _FIELDS, meant, strict=True)]
     rewritten = tuple(
@@ -72,9 +84,9 @@ def read_times(text: str) -> Times:
 
 
 @functools.lru_cache(maxsize=16384)
-def cron_fires(text: str, timezone: str, after: int, count: int) -> list[int]:
+def cron_fires(text: str, timezone: str, after: int, count: int, cron: CronKind = CronKind.VIXIE) -> list[int]:
     """Return the next fires (ns) by cron's own rules."""
-    return list(islice(_fires(read_times(text).values, zone(timezone), after), count))
+    return list(islice(_fires(read_times(text, cron).values, zone(timezone), after, cron), count))
 
 
 def _values(text: str, place: Field) -> Values:
@@ -137,10 +149,60 @@ def _written(text: str, place: Field, meant: Values) -> str:
     return f"*/{place.high},{values}" if meant.star and place in (DAY_OF_MONTH, WEEKDAY) else values
 
 
-def _fires(meant: tuple[Values, ...], where: Zone, after: int) -> Iterator[int]:
+def _busybox_times(given: list[str]) -> Times:
+    """Read five fields as BusyBox's crond does. A day must match one of its fields, unless that has all values."""
+    numbers = [_busybox_numbers(part, place) for part, place in zip(given, _FIELDS, strict=True)]
+    meant: list[Values] = []
+    written: list[str] = []
+    for text, place, own in zip(given, _FIELDS, numbers, strict=True):
+        whole = len(own) == _busybox_size(place)
+        values = Values(frozenset(number for number in own if number >= place.low), whole)
+        if not values.numbers:
+            raise ValueError(f"{place.name}: {text!r} has no day for BusyBox's crond, which counts its steps from 0")
+        meant.append(values)
+        if place in (DAY_OF_MONTH, WEEKDAY) and whole != text.startswith("*"):
+            written.append("*" if whole else ",".join(map(str, sorted(values.numbers))))
+        else:
+            written.append(_written(text, place, values))
+    rewritten = tuple(
+        f"{place.name} {old!r} becomes {new!r}, which is what it means to BusyBox's crond"
+        for old, new, place in zip(given, written, _FIELDS, strict=True)
+        if old != new
+    )
+    return Times(" ".join(written), rewritten, False, tuple(meant))
+
+
+def _busybox_size(place: Field) -> int:
+    """Return how many values a field has for BusyBox's crond, whose months begin with day 0."""
+    return place.high + 1 if place is DAY_OF_MONTH else place.modulus
+
+
+def _busybox_numbers(text: str, place: Field) -> set[int]:
+    """Return a field's values. A range may run past the end of the field, and a step needs a range."""
+    size, low = _busybox_size(place), int(place is MONTH)
+    numbers: set[int] = set()
+    for item in text.split(","):
+        match = _ITEM.fullmatch(item)
+        if match is None or _MARKER in item or (match[2] and not match[3]) or (match[4] and not int(match[4])):
+            raise ValueError(f"{place.name}: {item!r} is not a value, a range or *, with or without a step")
+        first, _, last, step = match.groups()
+        start = low if first == "*" else _number(first, place)
+        end = low + size - 1 if first == "*" else _number(last, place) if last else start
+        if place is WEEKDAY and start <= 1 and end == 7:
+            start, end = 0, 6
+        if not (low <= start < low + size and low <= end < low + size):
+            if place is WEEKDAY and 7 in (start, end):
+                raise ValueError(f"BusyBox's crond has no weekday 7, and runs {item!r} every day: write 0, or *")
+            raise ValueError(f"{place.name}: {item!r} must be within {place.low}-{low + size - 1}")
+        steps = range(0, (end - start) % size + 1, int(step or 1))
+        numbers.update((start + offset - low) % size + low for offset in steps)
+    return numbers
+
+
+def _fires(meant: tuple[Values, ...], where: Zone, after: int, cron: CronKind) -> Iterator[int]:
     minutes, hours, days, months, weekdays = meant
     both = days.star or weekdays.star
-    wildcard = minutes.star or hours.star
+    wildcard = minutes.star or hours.star or cron is CronKind.BUSYBOX
     clock = [hour * 3600 + minute * 60 for hour, minute in product(sorted(hours.numbers), sorted(minutes.numbers))]
     today = where.to_local(after // SECOND) // SECONDS_A_DAY
     for number in range(today - 1, today + _HORIZON):

@@ -23,8 +23,9 @@ from dkronpy.model.shell import ShellConfig
 
 # ---- A job from another program, in the form that this server accepts.
 
-PLACE: Final = ("imported_from", "imported_command", "imported_name")
-"""Keys of a job's metadata with its place in the source, and the command or name that it had there."""
+PLACE: Final = ("imported_from", "imported_command", "imported_name", "imported_cron")
+"""Keys of a job's metadata with its place in the source, the command or name that it had there, and its kind of
+cron."""
 
 ANY_AGE: Final = "3650d"
 """The window of `catchup` for programs that run the newest missed fire, however old it is."""
@@ -56,6 +57,10 @@ class Mapped:
     wish: str = ""
     """The name without its prefix and number, if the source has no names. The next import then recognises the job by
     what it runs."""
+    chosen: bool = False
+    """Whether a person has chosen the `wish`."""
+    command: str = ""
+    """The command of a crontab's line, also if it has a problem."""
     runs: int = 0
     """How many further executions are imported one by one, once the job exists."""
     former_config: Json | None = None
@@ -78,6 +83,8 @@ class JobDraft:
     problem: str = ""
     only_new: tuple[str, ...] = ()
     wish: str = ""
+    chosen: bool = False
+    command: str = ""
     former_config: Json | None = None
     counterpart: Counterpart | None = None
 

@@ -6,6 +6,7 @@ are unclear. Settings without an equivalent are reported by name.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
@@ -14,19 +15,8 @@ from dkronpy.importing.changes import ChangeKind
 from dkronpy.importing.mapped import ANY_AGE, JobDraft, Mapped, SourceFires
 from dkronpy.importing.oncalendar import Calendar, parse_calendar
 from dkronpy.importing.unit_commands import Specifiers
-from dkronpy.importing.unit_files import (
-    SYSTEM,
-    TIMES,
-    Setting,
-    Unit,
-    UnitError,
-    bare,
-    find,
-    load,
-    owner_of,
-    search_path,
-    time_span,
-)
+from dkronpy.importing.unit_files import TIMES, Setting, Unit, UnitError, bare, time_span
+from dkronpy.importing.unit_places import SYSTEM, UnitPath, unit_path
 from dkronpy.importing.unit_service import add_service, report_left_out
 from dkronpy.model.moving import Counterpart, OldScheduler
 from dkronpy.model.names import Names
@@ -46,16 +36,16 @@ _EVENTS: Final = ("OnClockChange", "OnTimezoneChange")
 
 def read_timers(paths: Iterable[Path], prefix: str, now: int) -> list[Mapped]:
     """Return the job of each timer, as systemd would load it: a file in /etc replaces one in /usr/lib. Its service must
-    be in the same directory or in one of systemd's. So must the timer if only its name is given.
+    be in the same directory or in one of systemd's on the same machine. A name alone is a timer of this machine.
 
     Raises OSError if a timer can't be read."""
     names = Names(prefix)
     jobs: list[Mapped] = []
     seen: set[Path] = set()
     for given in paths:
-        by_name = str(given) == given.name and not given.exists()
-        folders = SYSTEM if by_name else search_path(given.parent)
-        path = find(given.name, folders) or given
+        by_name = str(given) == given.name and not os.path.lexists(given)
+        places = UnitPath(SYSTEM) if by_name else unit_path(given)
+        path = places.find(given.name) or given
         unit = path.with_name(given.name)
         if unit in seen:
             continue
@@ -67,55 +57,54 @@ def read_timers(paths: Iterable[Path], prefix: str, now: int) -> list[Mapped]:
             if given.stem.endswith("@"):
                 fix = f"name its instances, such as {given.stem}NAME.timer"
                 raise UnitError(f"{given} is a template, which systemd doesn't start by itself: {fix}")
-            _job(draft, load(given.name, path, folders), folders, now)
+            _job(draft, places.load(given.name, path), places, now)
         except ValueError as error:
             draft.problem = str(error)
         jobs.append(draft.done())
     return jobs
 
 
-def _job(draft: JobDraft, timer: Unit, folders: Sequence[Path], now: int) -> None:
+def _job(draft: JobDraft, timer: Unit, places: UnitPath, now: int) -> None:
     if not timer.sections.get("Timer"):
         raise UnitError(f"{timer.path} has no settings in a section [Timer]: write that line above them")
-    expand = Specifiers(timer.name, timer.path)
+    expand = Specifiers(timer)
     _when(draft, timer, expand, now)
-    service = _service(timer, folders, expand)
+    service = _service(timer, places, expand)
     add_service(draft, service)
     draft.document["concurrency"] = "forbid"
     if description := _description(timer) or _description(service):
         draft.document["displayname"] = description
     draft.document["metadata"] = {"imported_from": str(timer.path)}
     report_left_out(draft, timer, "Timer", _TIMER)
-    draft.counterpart = _counterpart(timer, folders[0], expand)
+    draft.counterpart = _counterpart(timer, places.folders[0], expand)
 
 
 def _counterpart(timer: Unit, folder: Path, expand: Specifiers) -> Counterpart | None:
     """Return None for a timer of users' systemd that is not in a home: it is unknown whose it is."""
-    owner = owner_of(folder)
-    if owner is None and folder.match("systemd/user"):
+    if timer.owner is None and folder.match("systemd/user"):
         return None
     settings = (f"{key}={one.read(expand)}" for key in _TIMING for one in timer.all("Timer", key))
-    user = owner.pw_name if owner else ""
+    user = timer.owner.name if timer.owner else ""
     return Counterpart(OldScheduler.SYSTEMD, timer.name, user=user, schedule="; ".join(settings))
 
 
 def _description(unit: Unit) -> str:
     text = unit.last("Unit", "Description").text
     try:
-        return Specifiers(unit.name, unit.path)(text)
+        return Specifiers(unit)(text)
     except UnitError:  # such as "fill up to 80 % of the disk"
         return text
 
 
-def _service(timer: Unit, folders: Sequence[Path], expand: Specifiers) -> Unit:
+def _service(timer: Unit, places: UnitPath, expand: Specifiers) -> Unit:
     """Return the service that a timer starts."""
     name = timer.last("Timer", "Unit", f"{timer.name.removesuffix('.timer')}.service").read(expand)
     if not name.endswith(".service"):
         raise UnitError(f"{timer.path} starts {name}, which is no service: write a job for each service that it starts")
-    for places in (folders, SYSTEM):
-        if path := find(name, places):
-            return load(name, path, places)
-    raise UnitError(f"{timer.path}: can't find {name}, which the timer starts: put it in the same directory")
+    if path := places.find(name):
+        return places.load(name, path)
+    fix = "copy it from the timer's machine" if places.machine.is_copy else "put it"
+    raise UnitError(f"{timer.path}: can't find {name}, which the timer starts: {fix} into the same directory")
 
 
 def _when(draft: JobDraft, timer: Unit, expand: Specifiers, now: int) -> None:
@@ -125,10 +114,12 @@ def _when(draft: JobDraft, timer: Unit, expand: Specifiers, now: int) -> None:
         raise UnitError(f"{timer.path} has no time, so systemd doesn't start it: add OnCalendar=")
     calendars = [one.read(lambda text: parse_calendar(bare(expand(text)))) for one in settings.get("OnCalendar", ())]
     entries = [(text, calendar.zone) for calendar in calendars for text in calendar.schedules(now)]
+    there = timer.machine.copied_zone()
     if calendars and not any(calendar.fires(now, 1) for calendar in calendars):
         draft.note(ChangeKind.PAST, "all times of its OnCalendar have passed, so the job never fires, as in systemd")
     elif not all(calendar.zone for calendar in calendars):
-        text = f"it has no time zone: systemd used its machine's, and this server uses its own ({local_zone()})"
+        its = f"its machine's ({there})" if there else "its machine's"
+        text = f"it has no time zone: systemd used {its}, and this server uses its own ({local_zone()})"
         draft.note(ChangeKind.ZONE, text)
     repeats = [one for key in _REPEATS for one in settings.get(key, ())]
     entries += [(_every(draft, one), "") for one in repeats]
@@ -148,11 +139,11 @@ def _when(draft: JobDraft, timer: Unit, expand: Specifiers, now: int) -> None:
     if calendars and _is_true(timer, "Persistent"):
         draft.document["catchup"] = {"window": ANY_AGE, "policy": "latest"}
     if not repeats and not delayed:
-        draft.source_fires = _source_fires(calendars)
+        draft.source_fires = _source_fires(calendars, there)
 
 
-def _source_fires(calendars: Sequence[Calendar]) -> SourceFires:
-    return lambda after, count: sorted({time for one in calendars for time in one.fires(after, count)})[:count]
+def _source_fires(calendars: Sequence[Calendar], zone: str) -> SourceFires:
+    return lambda after, count: sorted({time for one in calendars for time in one.fires(after, count, zone)})[:count]
 
 
 def _every(draft: JobDraft, setting: Setting) -> str:

@@ -6,10 +6,10 @@ import re
 import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Final
 
-from dkronpy.importing.unit_files import SYSTEM, UnitError, owner_of, split_commands
+from dkronpy.importing.unit_files import Unit, UnitError, split_commands
+from dkronpy.importing.unit_places import SYSTEM
 
 VARIABLE: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*", re.ASCII)
 """The name of a variable."""
@@ -22,18 +22,19 @@ _DYNAMIC: Final = re.compile(r"\$\$|\$\{([^}:]*)\}|\0([Hl])")
 class Specifiers:
     """Replaces specifiers such as `%n` in a unit's settings."""
 
-    def __init__(self, unit: str, path: Path) -> None:
-        stem = unit.rpartition(".")[0]
+    def __init__(self, unit: Unit) -> None:
+        stem, path = unit.name.rpartition(".")[0], unit.machine.there(unit.path)
         prefix, at, instance = stem.partition("@")
         last = prefix.rpartition("-")[2]
-        known = {"n": unit, "N": stem, "p": prefix, "i": instance, "j": last, "y": str(path), "Y": str(path.parent)}
+        known = {"n": unit.name, "N": stem, "p": prefix, "i": instance, "j": last}
+        known |= {"y": str(path), "Y": str(path.parent)}
         known |= {"P": _unescaped(prefix), "I": _unescaped(instance), "J": _unescaped(last)}
         known |= {"T": "/tmp", "V": "/var/tmp"}
         known["f"] = "/" + _unescaped(instance if at else prefix).lstrip("/")
-        if owner := owner_of(path.parent.absolute()):
-            home, number = owner.pw_dir, owner.pw_uid
+        if owner := unit.owner:
+            home, number = owner.home, owner.number
             known |= {"h": home, "E": f"{home}/.config", "C": f"{home}/.cache", "t": f"/run/user/{number}"}
-            known |= {"u": owner.pw_name, "U": str(number)}
+            known |= {"u": owner.name, "U": str(number)}
         elif str(path.parent.absolute()).endswith(tuple(map(str, SYSTEM))):  # other units may be a user's
             known |= {"h": "/root", "E": "/etc", "C": "/var/cache", "S": "/var/lib", "L": "/var/log", "t": "/run"}
             known |= {"u": "root", "U": "0", "g": "root", "G": "0"}

@@ -1,15 +1,15 @@
-"""Finds and reads systemd's unit files."""
+"""Reads systemd's unit files."""
 
 from __future__ import annotations
 
-import pwd
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, NamedTuple, TypeVar
 
-from dkronpy.files.text import FormatError, read_text
+from dkronpy.importing.lines import check_text
+from dkronpy.importing.machines import HERE, Account, Machine
 
 # ---- Reads systemd's unit files, as `systemd.syntax(7)` defines them.
 
@@ -40,10 +40,12 @@ class Setting(NamedTuple):
 
 @dataclass
 class Unit:
-    """A unit with its drop-ins."""
+    """A unit with its drop-ins. `owner` is the user whose own systemd has it."""
 
     name: str
     path: Path
+    machine: Machine = HERE
+    owner: Account | None = None
     sections: dict[str, dict[str, list[Setting]]] = field(default_factory=dict[str, dict[str, list[Setting]]])
     """Settings by section and name. Repeated settings add to a list; an empty one clears it."""
     ignored: list[str] = field(default_factory=list[str])
@@ -58,22 +60,15 @@ class Unit:
         return values[-1] if values else Setting(key, default, str(self.path))
 
 
-def read_unit(name: str, path: Path, drop_ins: list[Path]) -> Unit:
-    """Read a unit and its drop-ins. Raises UnitError and OSError."""
-    unit = Unit(name, path)
-    for part in (path, *drop_ins):
-        try:
-            parse_unit(read_text(part), str(part), unit)
-        except FormatError as error:
-            raise UnitError(f"{part}: {error}") from error
-    return unit
-
-
 def parse_unit(text: str, source: str, unit: Unit) -> None:
     """Add the settings of a file to a unit. Raises UnitError."""
     section: dict[str, list[Setting]] | None = None
     for number, line in _lines(text):
         place = f"{source}, line {number}"
+        try:
+            check_text(line)
+        except ValueError as error:
+            raise UnitError(f"{place}: {error}") from error
         if line.startswith("["):
             if not line.endswith("]"):
                 raise UnitError(f"{place}: {line[:60]!r} has no closing bracket")
@@ -93,7 +88,7 @@ def parse_unit(text: str, source: str, unit: Unit) -> None:
 def _lines(text: str) -> Iterator[tuple[int, str]]:
     """Yield numbered lines without comments. A backslash at the end joins a line with the next."""
     begun, first = "", 0
-    for number, line in enumerate(text.split("\n"), 1):
+    for number, line in enumerate(re.split("[\n\r]", text), 1):
         if line.lstrip(WHITE_SPACE)[:1] in ("#", ";"):
             continue
         first = first or number
@@ -106,101 +101,6 @@ def _lines(text: str) -> Iterator[tuple[int, str]]:
         begun, first = "", 0
     if whole := begun.strip(WHITE_SPACE):
         yield first, whole
-
-
-# ---- Finds systemd's units and their drop-ins in its directories, as `systemd.unit(5)` says.
-
-SYSTEM: Final = tuple(
-    Path(text)
-    for text in (
-        "/etc/systemd/system",
-        "/run/systemd/system",
-        "/usr/local/lib/systemd/system",
-        "/usr/lib/systemd/system",
-        "/lib/systemd/system",
-    )
-)
-"""Where systemd looks for units, first match first."""
-_USER: Final = tuple(
-    Path(text)
-    for text in (
-        "/etc/systemd/user",
-        "/run/systemd/user",
-        "/usr/local/share/systemd/user",
-        "/usr/share/systemd/user",
-        "/usr/local/lib/systemd/user",
-        "/usr/lib/systemd/user",
-    )
-)
-_HOME: Final = (".config/systemd/user", ".local/share/systemd/user")
-
-
-def owner_of(folder: Path) -> pwd.struct_passwd | None:
-    """Return the user in whose home this directory of units is; None for other directories, such as copies of one."""
-    try:
-        entry = pwd.getpwuid(folder.stat().st_uid)
-    except (KeyError, OSError):
-        return None
-    return entry if str(folder) in (f"{entry.pw_dir}/{name}" for name in _HOME) else None
-
-
-def search_path(folder: Path) -> tuple[Path, ...]:
-    """Return the directories that systemd searches together with this one, first match first. A copy of them, such as
-    /backup/etc/systemd/system, belongs to the copies of the others. Any other directory stands alone."""
-    folder = folder.absolute()
-    if folder.suffix in (".wants", ".requires"):  # links to enabled units
-        folder = folder.parent
-    if owner := owner_of(folder):
-        home = Path(owner.pw_dir)
-        return (home / _HOME[0], *_USER[:2], home / _HOME[1], *_USER[2:])
-    for places in (SYSTEM, _USER):
-        for place in places:
-            if str(folder).endswith(str(place)):
-                root = Path(str(folder).removesuffix(str(place)) or "/")
-                return tuple(root / place.relative_to("/") for place in places)
-    return (folder,)
-
-
-def find(name: str, folders: Sequence[Path]) -> Path | None:
-    """Return the file of a unit; for an instance without one, that of its template."""
-    for file in (name, _template(name)):
-        for folder in folders:
-            if file and (folder / file).exists():
-                return folder / file
-    return None
-
-
-def load(name: str, path: Path, folders: Sequence[Path]) -> Unit:
-    """Read a unit from its file, and its drop-ins. Raises OSError, and UnitError if it is masked or invalid."""
-    if _is_masked(path):
-        raise UnitError(f"{path} is masked (empty, or a link to /dev/null), so systemd never starts it")
-    return read_unit(name, path, _drop_ins(name, folders))
-
-
-def _drop_ins(name: str, folders: Sequence[Path]) -> list[Path]:
-    """Return a unit's drop-ins in the order in which they apply. One file hides others of the same name: those for more
-    units, and those in directories that come later."""
-    stem, _, kind = name.rpartition(".")
-    dashes = [match.end() for match in re.finditer("-", stem.partition("@")[0])]
-    names = [name, _template(name), *(f"{stem[:end]}.{kind}" for end in reversed(dashes))]
-    places = [folder / f"{one}.d" for folder in folders for one in names if one]
-    places += [folder / f"{kind}.d" for folder in folders]  # for all units of this type
-    files: dict[str, Path] = {}
-    for place in places:
-        for path in place.glob("*.conf"):
-            if not path.name.startswith(".") and path.exists():
-                files.setdefault(path.name, path)
-    return [files[file] for file in sorted(files) if not _is_masked(files[file])]
-
-
-def _template(name: str) -> str:
-    """Return the name of an instance's template; empty if it is not an instance."""
-    match = re.fullmatch(r"([^@]+@).+(\.\w+)", name)
-    return match[1] + match[2] if match else ""
-
-
-def _is_masked(path: Path) -> bool:
-    return path.resolve() == Path("/dev/null") or path.stat().st_size == 0
 
 
 # ---- Reads the values of systemd's settings: words, command lines and time spans.

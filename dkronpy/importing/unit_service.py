@@ -7,41 +7,43 @@ import shlex
 from pathlib import Path
 from typing import Any, Final
 
-from dkronpy.files.text import FormatError, read_text
+from dkronpy.files.text import FormatError
 from dkronpy.importing.changes import ChangeKind
+from dkronpy.importing.lines import read_lines
 from dkronpy.importing.mapped import JobDraft, argument_list, shell_line
 from dkronpy.importing.unit_commands import VARIABLE, Command, Specifiers, commands_of, splits_alike
-from dkronpy.importing.unit_files import Unit, UnitError, bare, owner_of, split_words, time_span
+from dkronpy.importing.unit_files import Unit, UnitError, bare, split_words, time_span
 from dkronpy.model.units import format_duration
 
 # ---- Reads the files of systemd's `EnvironmentFile=` with a shell, if systemd and a shell read them alike.
 
 _LINE: Final = re.compile(
-    r"""[ \t]*(?:\#.*|([A-Za-z_][A-Za-z0-9_]*)=(?:([\w@%+=:,./-]*)|'([^']*)'|"([^"$`\\]*)")[ \t]*)?""", re.ASCII
+    r"""[ \t]*(?:[\#;].*|([A-Za-z_][A-Za-z0-9_]*)=(?:([\w@%+=:,./-]*)|'([^']*)'|"([^"$`\\]*)")[ \t]*)?""", re.ASCII
 )
-"""A line that means the same to systemd and to a shell."""
+"""A comment, or a line that means the same to systemd and to a shell."""
+_COMMENT: Final = re.compile(r"^[ \t]*;", re.MULTILINE)
+"""The start of a comment that a shell doesn't know."""
 
 
-def shell_line_for(name: str) -> str:
-    """Return a shell's line that reads this file; empty if it is a pattern or not a whole path. As in systemd, a `-`
-    before the name makes the file optional."""
-    path = name.removeprefix("-")
-    if not path.startswith("/") or re.search(r"[*?\[]", path):
-        return ""
+def _reading(path: str, text: str, *, optional: bool) -> str:
+    """Return a shell's line that reads the file with this text."""
     place = shlex.quote(path)
-    return f"[ ! -r {place} ] || . {place}" if name.startswith("-") else f". {place}"
+    line = f"""eval "$(sed '/^[[:blank:]]*;/d' {place} || echo exit 1)\"""" if _COMMENT.search(text) else f". {place}"
+    return f"[ ! -r {place} ] || {line}" if optional else line
 
 
-def variables(path: Path) -> dict[str, str]:
-    """Return the variables of a file; none if it can't be read on this machine.
-
-    Raises UnitError if a shell would read it differently than systemd."""
+def _text(service: Unit, path: str) -> str:
+    """Return the text of a file on the service's machine; empty if it can't be read here. Raises UnitError."""
     try:
-        text = read_text(path)
+        return read_lines(service.machine.file(service.machine.here(path)))
     except OSError:
-        return {}
+        return ""
     except FormatError as error:
         raise UnitError(f"{path}: {error}") from error
+
+
+def variables(text: str, path: Path) -> dict[str, str]:
+    """Return the variables of a file. Raises UnitError if a shell would read it differently than systemd."""
     variables: dict[str, str] = {}
     for number, line in enumerate(text.split("\n"), 1):
         match = _LINE.fullmatch(line)
@@ -70,7 +72,7 @@ _HARMLESS: Final = frozenset({"Description", "Documentation", "SourcePath"})
 
 def add_service(draft: JobDraft, service: Unit) -> None:
     """Add what the service runs, and report the settings that have no equivalent. Raises UnitError."""
-    expand = Specifiers(service.name, service.path)
+    expand = Specifiers(service)
     before: list[str] = []
     if folder := service.last("Service", "WorkingDirectory").read(lambda text: bare(expand(text))):
         optional, path = folder.startswith("-"), folder.removeprefix("-")
@@ -113,10 +115,11 @@ def add_service(draft: JobDraft, service: Unit) -> None:
 def _account(draft: JobDraft, service: Unit, expand: Specifiers) -> str:
     """Return the user, and the group if the service names one; empty for the agent's."""
     user, group = (service.last("Service", key).read(lambda text: bare(expand(text))) for key in ("User", "Group"))
-    if not user and (owner := owner_of(service.path.parent.absolute())):
-        user = owner.pw_name
+    if not user and service.owner:
+        user = service.owner.name
     if not user:
-        ran = f"it ran as systemd's user, usually root{f' with the group {group}' if group else ''}"
+        usual = "the user who owns it" if service.path.match("systemd/user/*") else "systemd's user, usually root"
+        ran = f"it ran as {usual}{f' with the group {group}' if group else ''}"
         draft.note(ChangeKind.MEANING, f"without User=, {ran}; here it runs as the agent's user")
         return ""
     return f"{user}:{group}" if group else user
@@ -140,15 +143,17 @@ def _environment(draft: JobDraft, service: Unit, expand: Specifiers) -> dict[str
 
 
 def _environment_files(draft: JobDraft, service: Unit, expand: Specifiers) -> tuple[list[str], dict[str, str]]:
-    """Return lines that read the files of `EnvironmentFile=`, and the variables in them on this machine."""
+    """Return lines that read the files of `EnvironmentFile=`, and the variables in them on the service's machine."""
     lines: list[str] = []
     known: dict[str, str] = {}
     for setting in service.all("Service", "EnvironmentFile"):
         name = setting.read(expand)
         shown = f"EnvironmentFile={name}"
-        if line := shell_line_for(name):
-            lines.append(line)
-            known |= variables(Path(name.removeprefix("-")))
+        path = name.removeprefix("-")  # which makes the file optional
+        if path.startswith("/") and not re.search(r"[*?\[]", path):
+            text = _text(service, path)
+            lines.append(_reading(path, text, optional=name != path))
+            known |= variables(text, service.machine.here(path))
             draft.note(ChangeKind.MEANING, f"{shown}: each run reads it on its node with a shell, as the job's user")
         else:
             draft.note(ChangeKind.LEFT_OUT, f"{shown} is not imported: name one file by its whole path")

@@ -26,6 +26,14 @@ class OldScheduler(StrEnum):
     DSARI = "dsari"
 
 
+class CronKind(StrEnum):
+    """The kinds of cron, which read a crontab differently."""
+
+    VIXIE = "vixie"
+    """Debian's cron, cronie, and those of the BSDs."""
+    BUSYBOX = "busybox"
+
+
 class Counterpart(Document, frozen=True, gc=False, omit_defaults=True):
     """The job as its old scheduler has it."""
 

@@ -51,11 +51,6 @@ class Names:
         return name
 
 
-def unnumbered(name: str) -> str:
-    """Return a job's name without the number that `Names` has added."""
-    return re.sub(r"-\d+$", "", name)
-
-
 def is_made_from(name: str, first: str) -> bool:
     """Return whether a job has this name because `first` was taken, or is called `first`."""
     number = name.rpartition("-")[2]

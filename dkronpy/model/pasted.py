@@ -7,7 +7,8 @@ from typing import Annotated, Any, Final, NamedTuple
 from pydantic import AfterValidator, Field
 
 from dkronpy.model.document import Document
-from dkronpy.model.fields import Key, Text, Texts, Value
+from dkronpy.model.fields import CHOICE, Key, Text, Texts, Value
+from dkronpy.model.moving import CronKind
 
 MAX_LINES: Final = 1000
 MAX_LINE: Final = 4000
@@ -26,11 +27,13 @@ def _checked(text: str) -> str:
 
 
 class PastedCrontab(Document, frozen=True, gc=False, omit_defaults=True):
-    """A crontab's text, and what it doesn't say about its jobs. `system` is whether its lines name users; None leaves
-    that to the text. `names` are those that the user has chosen, by the number of the line."""
+    """A crontab's text, and what it doesn't say about its jobs. `system` is whether its lines name users, and `cron`
+    which kind reads it; None leaves that to the text. `names` are those that the user has chosen, by the number of
+    the line."""
 
     text: Annotated[Value, AfterValidator(_checked)]
     system: bool | None = None
+    cron: Annotated[CronKind, CHOICE] | None = None
     user: Text = ""
     timezone: Text = ""
     tags: Texts = {}
@@ -52,7 +55,10 @@ class PastedLine(NamedTuple):
 
 
 class PastedLines(NamedTuple):
-    """`system` is whether the lines were read as naming users."""
+    """`system` is whether the lines were read as naming users, and `cron` as which kind reads them. If that is a guess
+    and matters, `cron_question` says why."""
 
     system: bool
+    cron: CronKind
+    cron_question: str
     lines: list[PastedLine]

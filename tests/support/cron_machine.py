@@ -7,7 +7,7 @@ from typing import Any
 
 from dkronpy.importing.crontab import Crontab, read_crontabs
 from dkronpy.model.job import Job
-from dkronpy.model.moving import Subject
+from dkronpy.model.moving import CronKind, Subject
 from dkronpy.model.times import parse_rfc3339
 from dkronpy.moving.schedulers.cron import CronDriver
 
@@ -19,11 +19,13 @@ def at(text: str) -> int:
     return parse_rfc3339(f"{text}Z" if "T" in text else f"2026-11-02T{text}Z")
 
 
-def subjects_of(text: str, since: int, path: str = APP, user: str = "", **fields: Any) -> list[Subject]:
+def subjects_of(
+    text: str, since: int, path: str = APP, user: str = "", cron: CronKind = CronKind.VIXIE, **fields: Any
+) -> list[Subject]:
     """Return the jobs of a crontab. Its lines name users, unless it has a `user`."""
-    jobs = read_crontabs([Crontab(path or "standard input", text, not user, user, path)])
+    jobs = read_crontabs([Crontab(path or "standard input", text, not user, user, path, cron=cron)])
     return [
-        Subject(Job(job.name, metadata={"imported_from": job.place}, **fields), job.counterpart, since)
+        Subject(Job(job.name, metadata=job.document["metadata"], **fields), job.counterpart, since)
         for job in jobs
         if job.counterpart is not None
     ]

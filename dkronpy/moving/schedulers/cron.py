@@ -20,7 +20,7 @@ from dkronpy.moving.schedulers.cron_logs import NOT_LOGGED, CronLog, CronLogErro
 from dkronpy.moving.schedulers.cron_runs import CronLine, LoggedRuns
 from dkronpy.moving.schedulers.cron_switch import CronSwitch
 from dkronpy.moving.schedulers.crontab_writing import CrontabUnreadable
-from dkronpy.moving.schedulers.crontabs import MachineCrontabs, PlacedLine, line_of
+from dkronpy.moving.schedulers.crontabs import MachineCrontabs, PlacedLine, cron_of, line_of
 from dkronpy.runner.process import processes
 from dkronpy.schedule import local_zone
 from dkronpy.schedule.zones import zone
@@ -39,7 +39,7 @@ class CronDriver(Driver):
         self._clock = clock
 
     def observe(self, subjects: Sequence[Subject]) -> list[Observation]:
-        return _Machine(self._root, self._clock()).observe(subjects)
+        return _Machine(self._root, self._clock(), subjects).observe(subjects)
 
     def read(self, data: bytes, subjects: Sequence[Subject], timezone: str) -> list[Observation]:
         timezone = timezone or local_zone()
@@ -55,19 +55,19 @@ class CronDriver(Driver):
         return observations
 
     def check(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
-        return self._switch(active=active).check(subjects)
+        return self._switch(subjects, active=active).check(subjects)
 
     def switch(self, subjects: Sequence[Subject], *, active: bool) -> list[Switched]:
-        return self._switch(active=active).switch(subjects)
+        return self._switch(subjects, active=active).switch(subjects)
 
-    def _switch(self, *, active: bool) -> CronSwitch:
-        machine = _Machine(self._root, self._clock())
+    def _switch(self, subjects: Sequence[Subject], *, active: bool) -> CronSwitch:
+        machine = _Machine(self._root, self._clock(), subjects)
         return CronSwitch(machine.crontabs, self._clock, machine.in_flight, active=active)
 
 
 def _as_imported(subject: Subject, timezone: str) -> CronLine:
     counterpart = subject.counterpart
-    return CronLine(counterpart.user, counterpart.name, counterpart.schedule, timezone)
+    return CronLine(counterpart.user, counterpart.name, counterpart.schedule, timezone, cron_of(subject))
 
 
 def _observation(subject: Subject, log: CronLog, runs: Sequence[OldRun]) -> Observation:
@@ -79,10 +79,10 @@ def _observation(subject: Subject, log: CronLog, runs: Sequence[OldRun]) -> Obse
 class _Machine:
     """This machine's cron at the time `now` (ns)."""
 
-    def __init__(self, root: Path, now: int) -> None:
+    def __init__(self, root: Path, now: int, subjects: Sequence[Subject]) -> None:
         self._root = root
         self._now = now
-        self.crontabs = MachineCrontabs(root)
+        self.crontabs = MachineCrontabs(root, subjects)
 
     # ---- What it has run.
 
@@ -164,7 +164,7 @@ class _Machine:
     def _commands(self) -> dict[int, int]:
         """When (ns) each command that cron is running has started, by its pid."""
         alive = [process for process in processes() if process.alive]
-        crons = {process.pid for process in alive if _name(process.pid).lower() in ("cron", "crond")}
+        crons = {process.pid for process in alive if _is_cron(process.pid)}
         boot = self._now - time.clock_gettime_ns(time.CLOCK_BOOTTIME)
         return {
             process.pid: boot + process.ticks * SECOND // os.sysconf("SC_CLK_TCK")
@@ -173,10 +173,13 @@ class _Machine:
         }
 
 
-def _name(pid: int) -> str:
+def _is_cron(pid: int) -> bool:
     with suppress(OSError):  # it has ended
-        return Path(f"/proc/{pid}/comm").read_text(errors="replace").strip()
-    return ""
+        name = Path(f"/proc/{pid}/comm").read_text(errors="replace").strip().lower()
+        if name.startswith("busybox"):
+            return Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")[1:2] == [b"crond"]
+        return name in ("cron", "crond")
+    return False
 
 
 DRIVER: Final = CronDriver()

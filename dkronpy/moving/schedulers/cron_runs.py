@@ -11,9 +11,9 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from dkronpy.importing.crontab import command_of
+from dkronpy.importing.crontab_lines import command_of
 from dkronpy.importing.crontab_times import cron_fires
-from dkronpy.model.moving import OldRun
+from dkronpy.model.moving import CronKind, OldRun
 from dkronpy.model.units import MINUTE
 from dkronpy.moving.schedulers.cron_lines import CronEvent, Told
 
@@ -31,6 +31,7 @@ class CronLine(NamedTuple):
     command: str
     schedule: str
     timezone: str
+    cron: CronKind
     stopped: int | None = None
     """When (ns) it was commented out."""
     resumed: int | None = None
@@ -39,7 +40,7 @@ class CronLine(NamedTuple):
     def next_fire(self, after: int) -> int | None:
         """Return when (ns) cron starts it next, if ever."""
         try:
-            fires = cron_fires(self.schedule, self.timezone, after, 1)
+            fires = cron_fires(self.schedule, self.timezone, after, 1, self.cron)
         except ValueError:  # @reboot, or something that cron refuses
             return None
         if not fires or self.stopped is None or fires[0] <= self.stopped:
@@ -88,7 +89,7 @@ def _begins(command: str, text: str) -> bool:
 def _forms(command: str) -> set[str]:
     """Return how a command can appear in a log. Vixie's crons end it at `%`, and BusyBox at `#`."""
     command = re.sub(r"^-n\s+", "", command)
-    return {_plain(command_of(command)[0]), _plain(command.partition("#")[0])}
+    return {_plain(command_of(command, cron)[0]) for cron in CronKind}
 
 
 def _plain(text: str) -> str:

@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.importing.crontab import TAKEN, taken_mark
+from dkronpy.importing.crontab_lines import TAKEN, taken_mark
 from dkronpy.importing.crontab_times import REBOOT
 from dkronpy.model.moving import Subject, Switched
 from dkronpy.model.times import rfc3339
@@ -152,7 +152,10 @@ class CronSwitch:
         for subject, line in changes:
             if self._active and self._has_fired(subject, line):
                 span = f"from {rfc3339(line.line.stopped or 0)} to {rfc3339(self._now)}"
-                lines.insert(-1, f"# dkronpy had job {subject.job.name} {span}")
+                end = len(lines) - 1
+                while end and lines[end - 1].endswith("\\"):  # BusyBox joins that line with the next
+                    end -= 1
+                lines.insert(end, f"# dkronpy had job {subject.job.name} {span}")
         names = set() if self._active else {subject.job.name for subject, _ in changes}
         return GIVEN_BACK.sub(lambda note: "" if note["job"] in names else note[0], "\n".join(lines))
 

@@ -9,10 +9,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from dkronpy.importing.crontab import TAKEN, Entry, account_of, entries, unwrapped, words_of
 from dkronpy.importing.crontab_files import SPOOLS, SYSTEM, is_dropped, own_name
+from dkronpy.importing.crontab_kinds import machine_cron
+from dkronpy.importing.crontab_lines import TAKEN, Entry, account_of, entries, legible, unwrapped, words_of
 from dkronpy.importing.mapped import program_name
-from dkronpy.model.moving import Counterpart, Subject
+from dkronpy.model.moving import Counterpart, CronKind, Subject
 from dkronpy.model.times import parse_rfc3339
 from dkronpy.moving.schedulers.cron_runs import CronLine
 from dkronpy.moving.schedulers.crontab_writing import AnyCrontab, CrontabFile, CrontabUnreadable, UserCrontab, under
@@ -38,7 +39,7 @@ class PlacedLine(NamedTuple):
 
     def runs(self, counterpart: Counterpart) -> bool:
         """Whether it has the counterpart's user and command."""
-        return self.line.command == counterpart.name and counterpart.user in ("", self.line.user)
+        return legible(self.line.command) == counterpart.name and counterpart.user in ("", self.line.user)
 
     def is_(self, counterpart: Counterpart) -> bool:
         """Whether it also has its schedule."""
@@ -51,10 +52,14 @@ class PlacedLine(NamedTuple):
 
 
 class MachineCrontabs:
-    """The crontabs of a machine, each as it was when it was first needed. Its files are under `root`."""
+    """The crontabs of a machine, each as it was when it was first needed. Its files are under `root`, and
+    `subjects` are jobs from there."""
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, subjects: Sequence[Subject]) -> None:
         self._root = root
+        told = CronKind.BUSYBOX in map(cron_of, subjects)
+        self._cron = CronKind.BUSYBOX if told else machine_cron(root) or CronKind.VIXIE
+        """The kind that reads the crontabs of users. BusyBox's crond has no others."""
         self._debian = (root / "etc/debian_version").exists()
         self._cronie = not self._debian and not (root / "etc/alpine-release").exists()
         self._read: dict[AnyCrontab, tuple[str, list[PlacedLine]] | CrontabUnreadable] = {}
@@ -126,16 +131,21 @@ class MachineCrontabs:
 
     def _lines(self, crontab: AnyCrontab, text: str) -> Iterator[PlacedLine]:
         written = text.split("\n")
-        columns = 0 if crontab.user else 1
-        for entry in entries(text):
+        columns, cron = (0, self._cron) if crontab.user else (1, CronKind.VIXIE)
+        for entry in entries(text, cron):
             schedule, *words = words_of(entry.line, columns)
             if len(words) > columns:
                 named = entry.env.get("CRON_TZ", "")
                 zone = named if self._cronie and named and known_zone(named) else self.timezone
                 mark = TAKEN.match(written[entry.number - 1])
                 stopped = parse_rfc3339(mark["time"]) if mark else None
-                line = CronLine(crontab.user or account_of(words[0]), words[-1], schedule, zone, stopped)
+                line = CronLine(crontab.user or account_of(words[0]), words[-1], schedule, zone, cron, stopped)
                 yield PlacedLine(crontab, entry, line)
+
+
+def cron_of(subject: Subject) -> CronKind:
+    """Return the kind of cron as whose line a job was imported."""
+    return CronKind.BUSYBOX if subject.job.metadata.get("imported_cron") == CronKind.BUSYBOX else CronKind.VIXIE
 
 
 def line_of(subject: Subject, lines: Sequence[PlacedLine]) -> PlacedLine | None:

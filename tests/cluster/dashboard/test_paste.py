@@ -48,6 +48,20 @@ def shows_no_error(browser: Browser) -> None:
     browser.until("!document.querySelector('.error-box, [aria-invalid]')")
 
 
+def test_the_page_asks_for_the_kind_of_cron(dashboard: Dashboard, empty: Agent) -> None:
+    browser, hand = dashboard.browser, Hand(dashboard.browser)
+    browser.script(_PASTE, "0 2 * * * /opt/dump $(date +%F)\n0 3 * * * /opt/trim")
+    browser.shows("Line 1: BusyBox's crond passes % on", "1 line that can’t be imported")
+    hand.click("button", "Create 1 job")
+    browser.shows("choose the cron that reads this crontab")
+    hand.click("label", "BusyBox (Alpine, OpenWrt)")
+    browser.shows("Create 2 jobs")
+    shows_no_error(browser)
+    hand.click("button", "Create 2 jobs")
+    browser.shows("They are disabled")
+    assert empty.get("/v1/jobs/dump")["executor_config"]["command"] == "/opt/dump $(date +%F)"
+
+
 def test_from_a_pasted_crontab_to_running_jobs_and_a_channel(dashboard: Dashboard, empty: Agent) -> None:
     browser, hand = dashboard.browser, Hand(dashboard.browser)
     browser.script(_PASTE, CRONTAB)

@@ -62,9 +62,9 @@ async def test_jobs_are_named_after_what_does_the_work(api: TestClient) -> None:
     names = {
         "cd /srv && /usr/bin/php8.2 cron/stock.php > /dev/null 2>&1": "stock",
         ". /opt/env.sh; A=1 nice -n 19 /opt/Monthly.py | logger": "monthly",
-        "[ -x /opt/trim ] && sudo -u www-data /opt/trim --all": "trim",
-        "flock -n /tmp/a.lock timeout 5m bash /opt/trim.sh": "trim-2",
-        "test -x /usr/sbin/anacron || { cd / && run-parts /etc/cron.daily; }": "run-parts",
+        "[ -x /opt/trim ] && sudo -u www-data /opt/trim --all": "trim-all",
+        "flock -n /tmp/a.lock timeout 5m bash /opt/trim.sh": "trim",
+        "test -x /usr/sbin/anacron || { cd / && run-parts /etc/cron.daily; }": "run-parts-cron-daily",
         "dkron record nightly -- /opt/a": "nightly",
         "echo hello": "echo",
     }
@@ -81,6 +81,24 @@ async def test_only_the_text_says_whether_lines_name_users(api: TestClient, tmp_
         assert "may run '/srv' as the user" in await problem(await api.post(ROUTE, json={"text": text}), 400, "system")
     assert (await lines(api, "@daily deploy /srv", system=True))[0]["job"]["executor_config"]["su"] == "deploy"
     assert "su" not in (await lines(api, "@daily deploy /srv", system=False))[0]["job"]["executor_config"]
+
+
+async def test_asks_for_the_kind_of_cron_if_a_line_depends_on_it(api: TestClient) -> None:
+    async def preview(text: str, **options: Any) -> Any:
+        return await (await api.post(ROUTE, json={"text": text, **options})).json()
+
+    text = "0 2 * * * dump > $(date +%F).sql\n0 3 * * * trim"
+    asked = await preview(text)
+    assert asked["cron_question"].startswith("line 1: BusyBox's crond passes % on")
+    assert [len(line["errors"]) for line in asked["lines"]] == [1, 0]
+    for told in (
+        await preview(text, cron="busybox"),
+        await preview(f"{text}\n0 4 * * * run-parts /etc/periodic/daily"),
+    ):
+        assert (told["cron"], told["cron_question"]) == ("busybox", None)
+        assert told["lines"][0]["job"]["executor_config"]["command"] == "dump > $(date +%F).sql"
+    for told in (await preview(text, cron="vixie"), await preview(text.replace("%", "\\%"))):
+        assert (told["cron"], told["cron_question"]) == ("vixie", None)
 
 
 async def test_names_are_free_unless_the_user_chooses_others(api: TestClient) -> None:
@@ -123,6 +141,7 @@ async def test_many_options_of_dkron_record_are_read_at_once(api: TestClient) ->
         ({"text": "#\n" * 1001}, "text"),
         ({"text": "#" * 4001}, "text"),
         ({"text": "", "timezone": "Berlin"}, "timezone"),
+        ({"text": "", "cron": "alpine"}, "cron"),
         ({"text": "", "tag": {}}, "tag"),
     ],
 )

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from dkronpy.importing.crontab import Crontab, read_crontabs
 from dkronpy.importing.crontab_files import has_users
-from dkronpy.importing.crontab_matching import recorded
+from dkronpy.importing.crontab_recording import recorded
 from dkronpy.importing.mapped import Mapped
 from dkronpy.model.times import parse_rfc3339
 from dkronpy.model.units import SECOND
@@ -47,7 +47,7 @@ PATH=/usr/local/sbin:/usr/local/bin:/sbin:/bin:/usr/sbin:/usr/bin
 
 def test_reads_debians_crontab() -> None:
     hourly, daily = read(SYSTEM, system=True)
-    assert (hourly.name, hourly.place, hourly.schedule) == ("cd", "crontab, line 5", "17 * * * *")
+    assert (hourly.name, hourly.place, hourly.schedule) == ("run-parts-cron-hourly", "crontab, line 5", "17 * * * *")
     config = command_of(daily)
     assert config.argv[:2] == ("/bin/sh", "-c")
     assert config.argv[2] == (
@@ -176,7 +176,7 @@ def test_jobs_get_unique_names_from_their_programs() -> None:
     text = (
         "* * * * * /opt/backup.sh --all\n* * * * * A=1 nice /opt/backup.sh\n* * * * * /opt/backup.sh\n* * * * * ((x))\n"
     )
-    assert [job.name for job in read(text)] == ["backup", "nice", "backup-2", "x"]
+    assert [job.name for job in read(text)] == ["backup-all", "backup", "backup-2", "x"]
 
 
 def test_names_in_other_scripts() -> None:

@@ -8,9 +8,11 @@ import pytest
 
 from dkronpy.files.text import read_text
 from dkronpy.importing import crontab_files
-from dkronpy.importing.crontab import Crontab, read_crontabs, taken_mark
+from dkronpy.importing.crontab import Crontab, read_crontabs
 from dkronpy.importing.crontab_files import Given, crontab_of, find_crontabs, has_users, own_name
-from dkronpy.importing.crontab_matching import Origin, match_jobs, recorded
+from dkronpy.importing.crontab_lines import taken_mark
+from dkronpy.importing.crontab_matching import Origin, match_jobs
+from dkronpy.importing.crontab_recording import recorded
 from dkronpy.model.moving import Counterpart, OldScheduler
 
 

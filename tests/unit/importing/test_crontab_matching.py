@@ -10,6 +10,7 @@ from dkronpy.api.definitions import checked_job
 from dkronpy.importing.crontab import Crontab, read_crontabs
 from dkronpy.importing.crontab_matching import Origin, match_jobs
 from dkronpy.importing.mapped import targeted
+from dkronpy.model.moving import CronKind
 
 Jobs = dict[str, Any]
 TAGS = {"node": "db1"}
@@ -35,15 +36,61 @@ def tab(*commands: str, hour: int = 2) -> str:
 
 def test_lines_keep_their_jobs() -> None:
     jobs: Jobs = {}
-    assert load(jobs, tab("x a", "x b", "x c")) == ({"x a": "x", "x b": "x-2", "x c": "x-3"}, [])
-    assert load(jobs, tab("x b", "x c")) == ({"x b": "x-2", "x c": "x-3"}, ["x"])
-    assert load(jobs, tab("x c", "x b", "x d"))[0] == {"x c": "x-3", "x b": "x-2", "x d": "x-4"}
-    assert load(jobs, tab("x a", "x b", "x c", hour=3)) == ({"x a": "x", "x b": "x-2", "x c": "x-3"}, ["x-4"])
+    assert load(jobs, tab("x a")) == ({"x a": "x"}, [])
+    assert load(jobs, tab("x a", "x b", "x c")) == ({"x a": "x", "x b": "x-b", "x c": "x-c"}, [])
+    assert load(jobs, tab("x b")) == ({"x b": "x-b"}, ["x", "x-c"])
+    assert load(jobs, tab("x c", "x b", "x a", hour=3)) == ({"x c": "x-c", "x b": "x-b", "x a": "x"}, [])
+
+
+def as_before(jobs: Jobs, *names: str) -> Jobs:
+    """Return the jobs under the names that release 0.2 gave them."""
+    return {name: {**job, "name": name} for name, job in zip(names, jobs.values(), strict=True)}
+
+
+@pytest.mark.parametrize("prefix", ["", "db1-"])
+def test_jobs_keep_the_names_of_release_0_2(prefix: str) -> None:
+    jobs: Jobs = {}
+    commands = ["cd /srv && php a.php", "cd /srv && php b.php", "sudo c"]
+    load(jobs, tab(*commands), prefix=prefix)
+    names = [f"{prefix}{name}" for name in ("cd", "cd-2", "sudo")]
+    jobs = as_before(jobs, *names)
+    same = (dict(zip(commands, names, strict=True)), [])
+    assert load(jobs, tab(*reversed(commands), hour=5), prefix=prefix) == same
+    assert load(jobs, tab(*commands), prefix=prefix, tags={"node": "db2"}) == same
+    assert load(jobs, tab(f"{commands[0]} -v", *commands[1:]), prefix=prefix)[0][f"{commands[0]} -v"] == names[0]
+    assert load(jobs, f"0 25 * * * {commands[0]}\n", prefix=prefix)[1] == names[2:]
+    assert [*jobs] == names
+
+
+def test_a_chosen_name_renames_no_job() -> None:
+    jobs: Jobs = {}
+    load(jobs, "0~59 2 * * * x\n")
+    text = "# dkronpy name: nightly\n0~59 2 * * * x\n"
+    (job,), _ = match_jobs(read_crontabs([Crontab("tab", text)]), jobs.values(), Origin(["tab"], {}))
+    assert job.name == job.document["name"] == "x"  # which decides the minute
+    assert "it is not called nightly" in job.changes[-1].text
+
+
+def test_a_line_with_a_chosen_name_keeps_its_job_whatever_changes() -> None:
+    jobs: Jobs = {}
+    load(jobs, "# dkronpy name: nightly\n" + tab("x"))
+    assert load(jobs, "\n\n# dkronpy name: nightly\n" + tab("y", hour=3)) == ({"y": "nightly"}, [])
+
+
+def test_a_line_that_was_cut_keeps_its_job() -> None:
+    jobs: Jobs = {}
+    text = tab("x $(date +%F)", "x 'a\\%b' # c")
+    load(jobs, text)
+    jobs = as_before(jobs, "x", "x-2")
+    again = read_crontabs([Crontab("tab", f"# moved\n\n{text}", cron=CronKind.BUSYBOX)])
+    named, gone = match_jobs([targeted(job, TAGS) for job in again], jobs.values(), Origin(["tab"], TAGS))
+    assert ([job.name for job in named], gone) == (["x", "x-2"], [])
 
 
 def test_jobs_of_release_0_1_are_recognised() -> None:
     jobs: Jobs = {}
     load(jobs, "SHELL=/bin/bash\n" + tab("x a", "x 'b'", "x c%in%"), user="alice")
+    jobs = as_before(jobs, "x", "x-2", "x-3")
     for job in jobs.values():
         del job["metadata"]["imported_command"]
     assert load(jobs, "SHELL=/bin/bash\n" + tab("x 'b'", "x c%in"), user="alice") == (
@@ -55,14 +102,14 @@ def test_jobs_of_release_0_1_are_recognised() -> None:
 def test_a_job_that_was_edited_here_is_recognised() -> None:
     jobs: Jobs = {}
     load(jobs, tab("x a", "x b"))
-    jobs["x-2"]["executor_config"]["command"] = "x b --verbose"
-    assert load(jobs, tab("x b")) == ({"x b": "x-2"}, ["x"])
+    jobs["x-b"]["executor_config"]["command"] = "x b --verbose"
+    assert load(jobs, tab("x b")) == ({"x b": "x-b"}, ["x-a"])
 
 
 def test_a_changed_command_keeps_its_job() -> None:
     jobs: Jobs = {}
     load(jobs, tab("x a", "x b"))
-    assert load(jobs, tab("x a", "x c")) == ({"x a": "x", "x c": "x-2"}, [])
+    assert load(jobs, tab("x a", "x c")) == ({"x a": "x-a", "x c": "x-b"}, [])
 
 
 def test_equal_commands_are_told_apart_by_their_times() -> None:

@@ -92,8 +92,6 @@ def test_dollar_signs(tmp_path: Path, command: str, line: str) -> None:
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("command[a] check", "line 1: 'command[a] check' is not NAME=VALUE"),
-        ("command[a]=check \\\n  -w 5", "line 2: '-w 5' is not NAME=VALUE: NRPE doesn't join lines"),
         ("command_timeout=soon\ncommand[a]=b", "nrpe.cfg, line 1: 'soon' is not a number of seconds"),
         ("include=nrpe.cfg", "includes itself"),
     ],

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.importing.crontab import Crontab, read_crontabs
-from dkronpy.importing.crontab_matching import recorded
+from dkronpy.importing.crontab_recording import recorded
 
 PROGRAM = "/usr/bin/dkron record"
 
@@ -33,22 +33,22 @@ def test_everything_else_stays() -> None:
     text = (
         "# 1 2 3 4 5 a comment\n\n"
         'SHELL=/bin/bash\nMAILTO = "a b"\n'
-        "30 2\t* * 1-5  /opt/backup.sh --all >> /var/log/backup 2>&1\n"
+        "30 2\t* * 1-5  /opt/backup.sh --all >> backup.log 2>&1\n"
         "  @daily\t cd /srv && make%first%second\n"
         "@reboot /opt/backup.sh\r\n"
     )
     assert wrap(text) == (
         "# 1 2 3 4 5 a comment\n\n"
         'SHELL=/bin/bash\nMAILTO = "a b"\n'
-        f"30 2\t* * 1-5  {PROGRAM} --schedule '30 2 * * 1-5' backup -- /opt/backup.sh --all >> /var/log/backup 2>&1\n"
-        f"  @daily\t {PROGRAM} --schedule '0 0 * * *' cd -- /bin/bash -c 'cd /srv && make'%first%second\n"
-        f"@reboot {PROGRAM} backup-2 -- /opt/backup.sh\r\n"
+        f"30 2\t* * 1-5  {PROGRAM} --schedule '30 2 * * 1-5' backup-all -- /opt/backup.sh --all >> backup.log 2>&1\n"
+        f"  @daily\t {PROGRAM} --schedule '0 0 * * *' make -- /bin/bash -c 'cd /srv && make'%first%second\n"
+        f"@reboot {PROGRAM} backup -- /opt/backup.sh\r\n"
     )
 
 
 def test_a_user_column_stays() -> None:
     line = "17 *\t* * *\troot    cd / && run-parts /etc/cron.hourly\n"
-    start = f"17 *\t* * *\troot    {PROGRAM} --schedule '17 * * * *' cd"
+    start = f"17 *\t* * *\troot    {PROGRAM} --schedule '17 * * * *' run-parts-cron-hourly"
     assert wrap(line, system=True) == f"{start} -- /bin/sh -c 'cd / && run-parts /etc/cron.hourly'\n"
 
 

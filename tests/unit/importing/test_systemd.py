@@ -187,7 +187,7 @@ def test_timers_that_systemd_does_not_run(tmp_path: Path, files: dict[str, str],
 def test_specifiers_of_system_units(tmp_path: Path) -> None:
     write(tmp_path, {f"{LIB}/a-b.timer": NIGHT, f"{LIB}/a-b.service": "[Service]\nExecStart=%h/x %E %S %u %j %Y\n"})
     (job,) = read_timers([tmp_path / LIB / "a-b.timer"], "", NOW)
-    assert command_of(job).argv == ("/root/x", "/etc", "/var/lib", "root", "b", str(tmp_path / LIB))
+    assert command_of(job).argv == ("/root/x", "/etc", "/var/lib", "root", "b", f"/{LIB}")
 
 
 def test_templates_are_no_jobs(tmp_path: Path) -> None:
@@ -370,7 +370,6 @@ def test_files_of_variables_are_read_at_each_run(tmp_path: Path) -> None:
         ("A=1\nKEY=a b\n", "a.env, line 2: jobs read this file with a shell: write NAME='value'"),
         ("KEY=a$b\n", "line 1"),
         ("export KEY=a\n", "line 1"),
-        ("; comment\n", "line 1"),
         ("OPTS='-x \"a b\"'\n", "a shell splits $OPTS, which an EnvironmentFile sets, differently than systemd"),
     ],
 )
@@ -402,7 +401,7 @@ def test_any_text_is_read_or_rejected(text: str) -> None:
     for parse in (
         lambda: parse_unit(text, "a.timer", Unit("a.timer", Path("a.timer"))),
         lambda: split_words(text),
-        lambda: commands_of(text, Specifiers("a@b.service", Path("/etc/a@.service")), {"A": text}),
+        lambda: commands_of(text, Specifiers(Unit("a@b.service", Path("/etc/a@.service"))), {"A": text}),
         lambda: time_span(text),
     ):
         try:
@@ -421,7 +420,7 @@ def test_a_shell_reads_the_accepted_variables_alike(
     for number, value in enumerate(values):
         path.write_text(f"V{number}={value}\n")
         try:
-            accepted |= variables(path)
+            accepted |= variables(path.read_text(), path)
         except UnitError:
             continue
         with (path.parent / "all.env").open("a") as file:

@@ -40,7 +40,7 @@ async function preview({ names, ...draft }, signal) {
 const refusal = (errors) => Object.assign(new Error(), { errors });
 
 function Form({ node, onCreated }) {
-  const [start] = useState(() => ({ text: takePasted(), system: null, user: '', timezone: serverZone.value, tags: { node }, owner: '', prefix: '', names: {} }));
+  const [start] = useState(() => ({ text: takePasted(), system: null, cron: null, user: '', timezone: serverZone.value, tags: { node }, owner: '', prefix: '', names: {} }));
   const plain = useDraft(start, false);
   const { draft } = plain;
   const asked = useSettled(JSON.stringify(draft));
@@ -62,7 +62,9 @@ function Form({ node, onCreated }) {
     form.forget('line');
   };
   const create = async () => {
-    const chosen = (await preview(draft)).lines.filter(isChosen); // what is shown may lag behind the last key
+    const fresh = await preview(draft); // what is shown may lag behind the last key
+    if (fresh.cron_question) throw refusal([{ field: 'cron', message: 'choose the cron that reads this crontab' }]);
+    const chosen = fresh.lines.filter(isChosen);
     const wrong = chosen.flatMap(({ number, errors }) => errors.map(({ field, message }) => ({ field: `line.${number}`, message: `${field} ${message}` })));
     if (wrong.length) throw refusal(wrong);
     for (const line of chosen) {
@@ -92,7 +94,8 @@ function Form({ node, onCreated }) {
       <${Card} title="" className="source"><div class="fields"><${Field} form=${form} field=${{
         path: 'text', label: 'Crontab', kind: 'lines', rows: 8, empty: '', placeholder: EXAMPLE, help: 'What crontab -l prints, /etc/crontab, or a file from /etc/cron.d.',
       }} /></div><//>
-      <${Machine} form=${form} system=${draft.system ?? (form.faults('system').length ? null : data?.system ?? false)} />
+      <${Machine} form=${form} system=${draft.system ?? (form.faults('system').length ? null : data?.system ?? false)}
+        cron=${draft.cron ?? (data?.cron_question ? null : data?.cron ?? 'vixie')} doubt=${data?.cron_question} />
     </div>
     ${!error && data?.lines.length === 0 && html`<p class="muted" role="status">This crontab has only comments and variables.</p>`}
     ${readable.length > 0 && html`<${Lines} lines=${readable} unread=${lines.length - readable.length} names=${draft.names} isChosen=${isChosen} onTick=${tick} onName=${rename} />`}
@@ -107,18 +110,24 @@ function Form({ node, onCreated }) {
   </form>`;
 }
 
-/** What cron knew from its machine. `system`: whether the lines name users; null if the user has to say. */
-function Machine({ form, system }) {
-  const question = form.faults('system').join('; ');
+/** A choice between `modes`, by their words. If the user has to choose, `question` says why. */
+function Modes({ form, path, legend, modes, chosen, question }) {
+  return html`<div class="part">
+    <fieldset class="modes" tabindex="-1" data-path=${path}><legend>${legend}</legend>
+      ${Object.entries(modes).map(([words, value]) => html`<label key=${words} class="mode"><input type="radio" name=${path} checked=${chosen === value}
+        onChange=${() => form.change(path, value)} /><span>${words}</span></label>`)}</fieldset>
+    ${question && html`<p class="sentence tone-warn" role="alert">${question}.</p>`}
+  </div>`;
+}
+
+/** What cron knew from its machine: whether the lines name users (`system`), and its kind. null if the user has to say. */
+function Machine({ form, system, cron, doubt }) {
   const users = { 'One user': false, 'The user in each line': true };
+  const crons = { 'Debian’s cron or cronie': 'vixie', 'BusyBox (Alpine, OpenWrt)': 'busybox' };
   return html`<section class="card asked" aria-label="The crontab’s machine">
     <${Where} form=${form} hint="Choose the machine that has this crontab." />
-    <div class="part">
-      <fieldset class="modes" tabindex="-1" data-path="system"><legend>Who runs the commands</legend>
-        ${Object.entries(users).map(([words, value]) => html`<label key=${words} class="mode"><input type="radio" name="system" checked=${system === value}
-          onChange=${() => form.change('system', value)} /><span>${words}</span></label>`)}</fieldset>
-      ${question && html`<p class="sentence tone-warn" role="alert">${question}.</p>`}
-    </div>
+    <${Modes} form=${form} path="system" legend="Who runs the commands" modes=${users} chosen=${system} question=${form.faults('system').join('; ')} />
+    ${!system && html`<${Modes} form=${form} path="cron" legend="Which cron reads it" modes=${crons} chosen=${cron} question=${!cron && doubt} />`}
     <div class="fields">
       ${!system && html`<${Field} form=${form} field=${{
         path: 'user', label: 'User', kind: 'text', empty: '', placeholder: 'the agent’s user', help: 'The crontab’s owner. Without one, jobs run in / as the agent’s user, which may be root.',
