@@ -378,11 +378,13 @@ class Server:
     def risks(self) -> Faults:
         """Return the faults that deserve an alarm, although this server works."""
         unshared = {*self._catalog.secrets.unshared(), *self._catalog.channels.unshared()}  # this server can read them
+        # A standby has an alarm of its own for what it lacks.
+        missing: list[str] = [] if self.mirror.dormant else [text for text in self._missing() if text not in unshared]
         return {
             "activity-log": self._archive_faults(),
             "etcd": [] if self.replication is None else [*filter(None, self.replication.here.warnings.values())],
             "job-dir": self._directory_faults(),
-            "missing": [fault for fault in self._missing() if fault not in unshared],
+            "missing": missing,
             "trigger-files": [self.trigger_files.fault] if self.trigger_files.fault else [],
             "zone": self._zone.faults(),
         }

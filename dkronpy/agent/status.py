@@ -19,6 +19,7 @@ from dkronpy.model.order import ExecutionStatus
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND, show_span
 from dkronpy.planning.run import UNDEFINED
+from dkronpy.threads import Threads
 
 log = logging.getLogger(__name__)
 
@@ -76,21 +77,22 @@ class Disk:
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
+        self._thread = Threads("the disk of the data directory")
         self.faults: list[str] = []
 
     async def run(self) -> None:
         """Look regularly until cancelled."""
         while True:
-            self.faults = await asyncio.to_thread(lack_of_room, self._directory)
+            try:
+                self.faults = await self._thread.run(lack_of_room, self._directory)
+            except OSError as error:  # whatever needs the directory reports that
+                log.debug("can't look at the disk: %s", error)
             await asyncio.sleep(DISK_INTERVAL)
 
 
 def lack_of_room(directory: Path) -> list[str]:
-    """Return what the disk of a directory runs out of."""
-    try:
-        disk = os.statvfs(directory)
-    except OSError:  # whatever needs the directory reports that
-        return []
+    """Return what the disk of a directory runs out of. Raises OSError."""
+    disk = os.statvfs(directory)
     free = disk.f_bavail * disk.f_frsize
     faults: list[str] = []
     if free < FREE_BYTES and disk.f_bavail < disk.f_blocks * FREE_SHARE:

@@ -87,7 +87,7 @@ class MonitoredStore(Store):
         while True:
             try:
                 before, self.members_failing = self.members_failing, await self._store.failing_members()
-            except Unavailable as error:
+            except (Unavailable, OSError) as error:
                 log.debug("can't ask the store about its members: %s", error)
             else:
                 for member in sorted(self.members_failing.keys() - before.keys()):

@@ -7,8 +7,8 @@ from typing import Any, cast
 
 import pytest
 
-from dkronpy.agent.watchdog import watchdog
-from dkronpy.agent.watchdog.watchdog import OverdueFires
+from dkronpy.agent.watchdog import overdue_fires
+from dkronpy.agent.watchdog.overdue_fires import OverdueFires
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.history.contract import Query, Slice
 from dkronpy.model.calendar import Blackout, Calendar
@@ -75,7 +75,7 @@ def some_job(world: World, name: str) -> Job:
 
 @pytest.mark.parametrize("seed", SEEDS)
 async def test_no_false_alarm(monkeypatch: pytest.MonkeyPatch, seed: int) -> None:
-    monkeypatch.setattr(watchdog, "LATE", LATE)
+    monkeypatch.setattr(overdue_fires, "LATE", LATE)
     world = World(seed, nodes=2)  # with odd seeds, the leader's clock changes
     world.take_lead()
     follower = Follower(world)
@@ -107,7 +107,7 @@ async def test_no_false_alarm(monkeypatch: pytest.MonkeyPatch, seed: int) -> Non
 
 
 async def test_a_leader_that_has_lost_a_job_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(watchdog, "LATE", LATE)
+    monkeypatch.setattr(overdue_fires, "LATE", LATE)
     world = World(1, faults=False)
     world.take_lead()
     for name in ("good", "lost"):

@@ -9,7 +9,7 @@ from types import ModuleType
 from typing import Final
 
 from dkronpy.agent import status
-from dkronpy.agent.watchdog import alarms, inquiry, node_faults, standstill, watchdog
+from dkronpy.agent.watchdog import alarms, inquiry, node_faults, overdue_fires, standstill, watchdog
 from dkronpy.cli.main import main
 from dkronpy.leader import leader
 from dkronpy.planning.board import Board
@@ -24,6 +24,7 @@ WAITS: Final[dict[ModuleType, dict[str, float]]] = {
     inquiry: {"ROUND": 1.0},
     monitored: {"ROLL_CALL": 1.0},
     node_faults: {"CAUSE_KNOWN": 3.0},
+    overdue_fires: {"LATE": 5_000_000_000},
     status: {"DISK_INTERVAL": 0.5},
     standstill: {"LASTING": LASTING, "OBJECTION": 5.0, "TAKE_OVER": 60.0, "AGAIN": 2.0, "OVER": 2.0},
     watchdog: {

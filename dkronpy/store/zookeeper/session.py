@@ -160,7 +160,7 @@ class Session:
                 reader, writer = await asyncio.open_connection(*split_host_port(address), ssl=self._tls)
                 try:
                     writer.write(b"srvr")
-                    status = await reader.readline()
+                    status = await reader.read(200)
                 finally:
                     writer.transport.abort()
         except OSError as error:

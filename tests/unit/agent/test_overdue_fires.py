@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.agent.watchdog.watchdog import LATE, OverdueFires
+from dkronpy.agent.watchdog.overdue_fires import LATE, OverdueFires
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.history.contract import HistoryError
