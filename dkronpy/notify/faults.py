@@ -26,7 +26,7 @@ _REPAIRED: Final = {
     "job-dir": "The job directory of {of} is in force again",
     "missing": "{of} has all that jobs and channels need",
     "node": "{of} is back",
-    "node-clock": "The clock of {of} is right again",
+    "node-clock": "The clock of {of} agrees with the leader's again",
     "pause": "Scheduling is no longer paused",
     "runner": "{of} can start jobs again",
     "scheduling": "Jobs start again",
