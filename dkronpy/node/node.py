@@ -347,7 +347,10 @@ class Node:
                     elif order.key not in self._executions:  # the leader learns about a known one from its events
                         self._admit(order)
             case Kill(key, force):
-                if key in self._executions:
+                if key in self._checks:
+                    self._checks.pop(key).cancel()
+                    self._fail(key, "killed on request", State.KILLED)
+                elif key in self._executions:
                     task = asyncio.get_running_loop().create_task(self._client.kill(key, force=force))
                     task.add_done_callback(_log_failure)
             case OutputStored(key, offset):
@@ -409,13 +412,15 @@ class Node:
             return order
         return msgspec.structs.replace(order, env={"TRIGGER_DIR": str(self._trigger_dir), **order.env})
 
-    def _fail(self, key: Key, reason: str, *, refused: bool = False, unable: bool = False) -> None:
+    def _fail(
+        self, key: Key, reason: str, state: State = State.FAILED, *, refused: bool = False, unable: bool = False
+    ) -> None:
         """Report to the leader that an execution did not start. For `refused` and `unable`, see `Ended`."""
         self._executions.pop(key, None)
         log.error("a run did not start: %s", reason, extra={"job": key[0]})
         output = note_line(reason)
         digest = hashlib.sha256(output).hexdigest()
-        ended = Ended(key, State.FAILED, None, self._now(), None, reason, len(output), digest, tail=output)
+        ended = Ended(key, state, None, self._now(), None, reason, len(output), digest, tail=output)
         self._send(
             msgspec.structs.replace(ended, refused=refused, unable=unable, cause=common_cause(output, self.name))
         )

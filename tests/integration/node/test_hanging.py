@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.model.order import Attach, Ended, LeaseGrant, Order, Orders, ToLeader
+from dkronpy.model.execution import State
+from dkronpy.model.order import Attach, Ended, Kill, LeaseGrant, Order, Orders, ToLeader
 from dkronpy.node.limits import Limits
 from dkronpy.node.node import Node
 from tests.integration.node.test_node import received
@@ -29,11 +30,15 @@ async def test_the_check_of_a_user_holds_up_no_other_order(tmp_path: Path) -> No
             node.attach(Attach("session", 1, "s1"), messages.append, lambda: None)
             node.receive(LeaseGrant(0))
             outside.stop_groups()
-            other = Order("other", 1, 1, "n1", "shell", {"command": "true", "su": "nobody:root"})
-            node.receive(Orders(node.spool, (other, Order("own", 1, 1, "n1", "shell", {"command": "true"}))))
+            other, killed = (
+                Order("other", n, 1, "n1", "shell", {"command": "true", "su": "nobody:root"}) for n in (1, 2)
+            )
+            node.receive(Orders(node.spool, (other, killed, Order("own", 1, 1, "n1", "shell", {"command": "true"}))))
             assert [ended.key[0] for ended in await received(messages, Ended)] == ["own"]
+            node.receive(Kill(killed.key))
+            assert (await received(messages, Ended, 2))[1].state is State.KILLED
             outside.give_up()
-            assert (await received(messages, Ended, 2))[1].refused
+            assert (await received(messages, Ended, 3))[2].refused
         finally:
             running.cancel()
             await asyncio.wait([running])
