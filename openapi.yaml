@@ -3667,7 +3667,7 @@ paths:
                   type: string
                   nullable: true
                   enum: [vixie, busybox, null]
-                  description: The kind of cron that reads it. By default the text decides; if it doesn't, it is `vixie`, and the answer may have a `cron_question`.
+                  description: The kind of cron that reads it, if its lines name no users. By default the text decides; if it doesn't, it is `vixie`, and the answer may have a `cron_question`.
                 user: {type: string, nullable: true, description: "Who runs the commands if the lines name no users. By default, the agent's user."}
                 timezone: {type: string, nullable: true, description: "The time zone of lines without `CRON_TZ`. By default, the cluster's."}
                 tags: {type: object, nullable: true, additionalProperties: {type: string}, description: "Without tags, the jobs run on every node."}

@@ -194,7 +194,7 @@ def _completed(context: Context, crontab: Crontab, names: dict[int, str]) -> Cro
         ):
             crontab = crontab._replace(cron=CronKind(answer), fix="")
         else:
-            _note(context, f"{crontab.name}, {why}. It is read as by {crontab.cron}: {crontab.fix}")
+            _note(context, f"{crontab.name}, {why}. Assuming {crontab.cron}: {crontab.fix}")
     if names and (empty := set(names) - {entry.number for entry in entries(crontab.text, crontab.cron)}):
         raise ValueError(f"--name: {crontab.name} has no job in line {min(empty)}")
     return crontab._replace(names=names)

@@ -208,7 +208,9 @@ _VAGUE: Final = re.compile(
     r"|public_html|root|run|sbin|scripts?|src|srv|start|tasks?|usr|var|www|__main__|api|v?\d+"
 )
 """Names of files and directories that could be anybody's."""
-_ENDING: Final = re.compile(r"(?:\.(?:tar|[a-z]{1,3}\d?|bash|phar|json|yaml|html|conf|lock|service))+$", re.IGNORECASE)
+_ENDING: Final = re.compile(
+    r"(?:\.(?:tar|[a-z]{1,3}\d?|bash|phar|json|yaml|html|conf|lock|service)){1,3}$", re.IGNORECASE
+)
 _SECRET: Final = re.compile(r"pass|pwd|secret|token|key|auth|bearer|^-[pHuaP]$|^-p.|^--(?:user|header)", re.IGNORECASE)
 """Options whose values must not end up in a name."""
 _RANDOM: Final = re.compile(r"(?:\d[a-z]+){2}\d|[0-9a-f]{8}-[0-9a-f]{4}-|\d{9}|(?=[^_-]*\d)[^_-]{25}")
@@ -233,6 +235,8 @@ def _named(words: Sequence[str], folders: Sequence[str]) -> tuple[str, list[str]
         return next(iter(_words(url)), name), details
     if name in _RUNNERS and (tasks := [word for word in operands if word not in ("run", "runner") and "=" not in word]):
         return _word(tasks[0].rpartition("/")[2]) or name, details
+    if name == "tar" and arguments[:1] == operands[:1]:  # its options need no dash
+        operands = operands[1:]
     if name in _TOOLS:
         return "-".join([name, *_objects(operands)]), details
     if _VAGUE.fullmatch(name) and (place := [*places, *folders]):

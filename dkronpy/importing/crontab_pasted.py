@@ -32,7 +32,7 @@ def read_pasted(pasted: PastedCrontab, stored: Sequence[Job]) -> PastedLines:
             system = pasted.cron is not CronKind.BUSYBOX and has_users(pasted.text, ELSEWHERE)
     except ValueError as error:
         raise SpecError([("system", f"{error}: say whether the lines name users")]) from None
-    known = pasted.cron or text_cron(pasted.text, system=system)
+    known = (None if system else pasted.cron) or text_cron(pasted.text, system=system)
     cron, fix = known or CronKind.VIXIE, "" if known else "say which cron reads the crontab"
     jobs = read_crontabs([Crontab("pasted crontab", pasted.text, system, pasted.user, cron=cron, fix=fix)])
     documents = [_document(job, pasted) for job in jobs]

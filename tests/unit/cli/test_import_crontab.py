@@ -168,7 +168,7 @@ def test_the_machines_crond_reads_what_crontab_prints(
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(f"30 2 * * * {DUMP}\n".encode())))
     told = dkron("import", "crontab", "-")
     assert (told.code, jobs["dump"]["executor_config"]["command"]) == (0, DUMP)
-    assert "It is read as by busybox: give --cron" in told.err
+    assert "Assuming busybox: give --cron" in told.err
 
 
 def test_an_unknown_cron_cuts_and_breaks_nothing(dkron: Dkron, jobs: dict[str, Any], root: Path) -> None:

@@ -40,6 +40,7 @@ def names(*commands: str) -> list[str]:
         ("sleep $((RANDOM \\% 60)); pgrep -f feeder || /opt/feeder &", "feeder"),
         ("echo start | mailer > /dev/null 2>&1", "mailer"),
         ("sudo systemctl restart nginx.service", "systemctl-restart-nginx"),
+        ("tar czf /var/backups/wiki.tar.gz /srv", "tar-wiki"),
         ("find /var/spool/uploads -mtime +7 -delete", "find-uploads"),
         ("curl -fsS -m 10 'https://example.com/cron/refresh.php?all=1'", "refresh"),
         ("python3 -c 'import a; a.b()'", "python3"),

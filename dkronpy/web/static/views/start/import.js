@@ -40,7 +40,7 @@ async function preview({ names, ...draft }, signal) {
 const refusal = (errors) => Object.assign(new Error(), { errors });
 
 function Form({ node, onCreated }) {
-  const [start] = useState(() => ({ text: takePasted(), system: null, cron: null, user: '', timezone: serverZone.value, tags: { node }, owner: '', prefix: '', names: {} }));
+  const [start] = useState(() => ({ text: takePasted(), system: null, user: '', timezone: serverZone.value, tags: { node }, owner: '', prefix: '', names: {} }));
   const plain = useDraft(start, false);
   const { draft } = plain;
   const asked = useSettled(JSON.stringify(draft));
