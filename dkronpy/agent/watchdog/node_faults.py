@@ -1,7 +1,4 @@
-"""The faults that any node can have, and how they become few alarms.
-
-To add a kind, give it a row in `KINDS`, return its messages under that name from `Agent._faults` (if it makes a server
-unhealthy) or `Agent._risks`, and word its end in `notify/faults.py`."""
+"""The faults that any node can have, and how they become few alarms."""
 
 from __future__ import annotations
 

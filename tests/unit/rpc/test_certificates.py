@@ -125,7 +125,7 @@ async def test_warns_daily_from_two_weeks_before_the_expiry(
 ) -> None:
     caplog.set_level(logging.INFO)
     later, monotonic = timedelta(), 0.0
-    monkeypatch.setattr("dkronpy.rpc.tls.time.monotonic", lambda: monotonic)
+    monkeypatch.setattr("time.monotonic", lambda: monotonic)
     tls = Tls(files(folder), now=lambda: datetime.now(UTC) + later)
     told: list[tuple[int, str]] = []
     for hour in range(32 * 24):
