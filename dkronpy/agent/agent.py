@@ -16,6 +16,7 @@ from aiohttp import web
 
 from dkronpy import __version__, logs
 from dkronpy.agent import leaving
+from dkronpy.agent.checkup import Checkup
 from dkronpy.agent.executors import Executors
 from dkronpy.agent.heritage import check_working_directory, reset_signals
 from dkronpy.agent.listening import Certificates, listen
@@ -32,10 +33,9 @@ from dkronpy.agent.startup import (
     with_zone,
     writing,
 )
-from dkronpy.agent.status import Disk, Faults, Health, Systemd, log_node
+from dkronpy.agent.status import Health, Systemd, log_node
 from dkronpy.agent.watchdog import inquiry, standstill
 from dkronpy.agent.watchdog.watchdog import Watchdog
-from dkronpy.agent.zones import HostZone
 from dkronpy.api.context import Keyring
 from dkronpy.api.monitoring import metrics_app
 from dkronpy.api.waiting import waiting_app
@@ -118,11 +118,6 @@ class Agent:
         self._metrics = Metrics(
             settings.metrics_quantiles, dsari_names=settings.metrics_dsari_names, sinks=statsd_sinks(settings)
         )
-        self._health = Health(self._faults)
-        self._disk = Disk(settings.data_dir.absolute())
-        self._zone = HostZone()
-        self._invalid_settings: list[str] = []
-        """Why the configuration was not applied at the last HUP."""
         self._metrics.issues.set_function(lambda: len(self._health.issues))
         for gauge in (DiskGauges(settings.data_dir), *self._certificates.gauges()):
             self._metrics.registry.register(gauge)
@@ -164,7 +159,10 @@ class Agent:
                 self._gossip.keys,
                 lambda: self._gossip.rejection,
             )
-            self._watchdog = self._server.watchdog(self._faults, self._report_faults, self._gossip.event)
+        self._checkup = Checkup(self._node, self._certificates, self._server, settings.data_dir)
+        self._health = Health(self._checkup.faults)
+        if self._server is not None:
+            self._watchdog = self._server.watchdog(self._checkup.faults, self._checkup.report, self._gossip.event)
         self._replication = None if self._server is None else self._server.replication
 
     # ---- the cluster, for the API
@@ -225,36 +223,8 @@ class Agent:
         return self._stop.is_set()
 
     def _warnings(self) -> list[str]:
-        """Return the faults to expect soon."""
-        warnings = [*self._certificates.warnings(), *self._disk.faults, *self._zone.faults]
-        if self._invalid_settings:
-            warnings.append("the new configuration is invalid, the old one stays in use: the log says why")
-        if self._server is not None and self._watchdog is not None:
-            warnings += [*self._server.warnings(), *self._watchdog.warnings]
-        return warnings
-
-    def _faults(self) -> Faults:
-        """Return what is wrong with this node now."""
-        return {
-            "runner": [] if self._node.fault is None else [self._node.fault],
-            "certificates": self._certificates.faults(),
-            **({} if self._server is None else self._server.faults()),
-        }
-
-    def _risks(self) -> Faults:
-        """Return the faults that deserve an alarm, although this node may still work."""
-        return {
-            "certificates": self._certificates.expiring(),
-            "configuration": self._invalid_settings,
-            "disk": self._disk.faults,
-            "host-zone": self._zone.faults,
-            **({} if self._server is None else self._server.risks()),
-        }
-
-    def _report_faults(self) -> Faults:
-        """Return what the watchdogs hear of this node."""
-        faults, risks = self._faults(), self._risks()
-        return {kind: [*faults.get(kind, ()), *risks.get(kind, ())] for kind in faults.keys() | risks}
+        """Return the faults to expect soon, and those of other nodes."""
+        return [*self._checkup.warnings(), *(() if self._watchdog is None else self._watchdog.warnings)]
 
     # ---- start
 
@@ -287,7 +257,7 @@ class Agent:
         self._announce()
         with writing(settings.data_dir):
             if self._server is not None:
-                await self._server.open(stack, dialer, self._faults)
+                await self._server.open(stack, dialer, self._checkup.faults)
             try:
                 await self._node.open()
             except (RunnerError, OSError) as error:
@@ -312,13 +282,11 @@ class Agent:
                     self._node.run,
                     self._executors.run,
                     self._health.run,
-                    self._disk.run,
-                    self._zone.run,
                     self._watch_loop,
                     self._report,
                     self._reload_when_asked,
                 ]
-                parts += self._certificates.parts()
+                parts += [*self._certificates.parts(), *self._checkup.parts()]
                 if self._server is not None and self._watchdog is not None:
                     parts += [*self._server.parts(), self._watchdog.run]
                 if self._replication is not None:
@@ -405,7 +373,7 @@ class Agent:
         app = rpc.build(name)
         app.router.add_get(leader_session.PATH, leader_session.handler(self._node, keys))
         app.router.add_get(clocks.PATH, clocks.handler(name, keys))
-        app.router.add_get(inquiry.PATH, inquiry.handler(name, keys, self._report_faults))
+        app.router.add_get(inquiry.PATH, inquiry.handler(name, keys, self._checkup.report))
         app.router.add_get(leaving.PATH, leaving.handler(name, keys, self.leave))
         if self._server is not None:
             for path, handler in self._server.lanes().items():
@@ -424,7 +392,7 @@ class Agent:
             self._gossip.set_tags(tags if self._server is None else with_zone(tags, local_zone()))
         except GossipError as error:
             log.error("the new tags are invalid, the old ones stay in use: %s", error)
-            self._invalid_settings = [f"the tags are invalid: {error}"]
+            self._checkup.invalid_settings = [f"the tags are invalid: {error}"]
 
     def _new_executors(self) -> None:
         """Handle a change in what this node can run."""
@@ -476,11 +444,11 @@ class Agent:
                 self._apply(await files.run(self._reload))
             except ConfigError as error:
                 log.error("the new configuration is invalid, the old one stays in use: %s", error)
-                self._invalid_settings = [str(error)]
+                self._checkup.invalid_settings = [str(error)]
 
     def _apply(self, new: Loaded) -> None:
         """Apply the settings that can change at run time, and log those that can't."""
-        self._invalid_settings = []
+        self._checkup.invalid_settings = []
         reloadable, restart = changes(self.settings, new.settings)
         if restart:
             log.warning("these settings take effect at the next start: %s", ", ".join(sorted(restart)))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime
 import errno
+import shutil
 import signal
 from collections.abc import Callable, Generator
 from pathlib import Path
@@ -116,3 +117,23 @@ def test_a_dead_member_of_etcd_is_an_alarm_until_it_is_back(
         assert dead.address in health["warnings"][0]
         dead.start()
         wait_for_mails(mails, "All members of the store work again")
+
+
+def test_a_server_that_cannot_use_its_files_has_alarms(
+    make_cluster: Callable[..., Cluster], mails: MailServer, tmp_path: Path
+) -> None:
+    cluster = make_cluster(servers=1, agents=0)
+    (server,) = cluster.servers
+    logs, triggers = tmp_path / "logs", tmp_path / "triggers"
+    logs.mkdir()
+    server.options += [f"--activity-log={logs / 'activity.log'}", f"--trigger-dir={triggers}"]
+    start(cluster, mails)
+    for folder in (logs, triggers):
+        shutil.rmtree(folder, ignore_errors=True)
+        folder.write_text("not a directory")
+    server.call("POST", "/v1/pause")
+    until(lambda: alarms(server).keys() == {"activity-log/s1", "trigger-files/s1"}, 60, "there are alarms")
+    for folder in (logs, triggers):
+        folder.unlink()
+        folder.mkdir(exist_ok=True)
+    until(lambda: not alarms(server), 60, "the alarms end")
