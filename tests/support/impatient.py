@@ -21,7 +21,7 @@ LASTING: Final = 10.0
 """Seconds after which a standstill is reported. A change of leader takes less, too."""
 WAITS: Final[dict[ModuleType, dict[str, float]]] = {
     alarms: {"OVER": 2.0, "LASTING": 3.0, "HISTORY_AWAY": 3.0},
-    inquiry: {"ROUND": 1.0},
+    inquiry: {"ROUND": 1.0, "TRIES": 30},  # gossip must notice a dead node first
     monitored: {"ROLL_CALL": 1.0},
     node_faults: {"CAUSE_KNOWN": 3.0},
     overdue_fires: {"LATE": 5_000_000_000},

@@ -79,6 +79,8 @@ ROUND: Final = 10.0
 """Seconds between two questions to a node, unless there are too many nodes for that."""
 PAUSE: Final = 0.1
 """Seconds between any two questions. So the cost does not grow beyond 100 nodes, and 1,000 take 100 s."""
+TRIES: Final = 2
+"""How many questions in a row must fail before a node counts as unreachable. At the first one, it may be starting."""
 
 
 class NodeAnswer(msgspec.Struct, frozen=True):
@@ -125,11 +127,11 @@ class Inquiry:
             self._answers[node.name] = NodeAnswer(last.faults, last.failures + 1, str(error))
 
     def faults(self) -> dict[str, Faults]:
-        """Return the faults of the living nodes, by name. One failed question is none: the node may be starting."""
+        """Return the faults of the living nodes, by name."""
         faults = {self._name: in_short(self._own())}
         for name in self._answers.keys() & self._others():
             last = self._answers[name]
-            unreachable = {"unreachable": [f"{self._name} has tried: {last.error}"]} if last.failures > 1 else {}
+            unreachable = {"unreachable": [f"{self._name} has tried: {last.error}"]} if last.failures >= TRIES else {}
             faults[name] = {**(last.faults or {}), **unreachable}
         return faults
 

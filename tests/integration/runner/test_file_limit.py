@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import os
-import resource
-from collections.abc import Iterator
 
 import pytest
 
 from dkronpy.model.order import Started
+from dkronpy.node import runner_client
+from dkronpy.runner.child import module_command
 from tests.integration.runner.conftest import Agent
 
 LIMIT = 200
@@ -17,11 +17,10 @@ pytestmark = pytest.mark.own_interpreter
 
 
 @pytest.fixture
-def low_limit() -> Iterator[None]:
-    before = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (LIMIT, before[1]))
-    yield
-    resource.setrlimit(resource.RLIMIT_NOFILE, before)
+def low_limit(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Start the runner with the limit. This process may have more files open."""
+    limited = ("sh", "-c", f'ulimit -S -n {LIMIT}; exec "$@"', "sh")
+    monkeypatch.setattr(runner_client, "module_command", lambda *words: (*limited, *module_command(*words)))
 
 
 @pytest.mark.parametrize(("running", "su"), [(0, ""), (0, "nobody"), (LIMIT, "")])

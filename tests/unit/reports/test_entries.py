@@ -32,9 +32,9 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         ("json", '{"on": {"host": "h", "port": 587, "username": "0123", "password": 1.10, "subjectPrefix": "[X] "}}'),
     ],
 )
-def test_values_stay_as_written(folder: Path, suffix: str, text: str) -> None:
+async def test_values_stay_as_written(folder: Path, suffix: str, text: str) -> None:
     (folder / f"dkron-processor-email.{suffix}").write_text(text)
-    assert entry("email", "on", Provider) == Provider("h", 587, "0123", "1.10", subject_prefix="[X] ")
+    assert await entry("email", "on", Provider) == Provider("h", 587, "0123", "1.10", subject_prefix="[X] ")
 
 
 @pytest.mark.parametrize(
@@ -50,23 +50,23 @@ def test_values_stay_as_written(folder: Path, suffix: str, text: str) -> None:
         ("- a", "has no entry 'a'"),
     ],
 )
-def test_problems_show_no_secret(folder: Path, text: str, message: str) -> None:
+async def test_problems_show_no_secret(folder: Path, text: str, message: str) -> None:
     (folder / "dkron-processor-email.yml").write_text(text)
     with pytest.raises(NotSent, match=message) as caught:
-        entry("email", "a", Provider)
+        await entry("email", "a", Provider)
     assert "s3cret" not in str(caught.value)
 
 
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(st.binary(max_size=40) | st.text(alphabet="a: {}[]'\"&*!-\n\t1.", max_size=30).map(str.encode))
-def test_any_content_gives_an_entry_or_an_error(folder: Path, content: bytes) -> None:
+async def test_any_content_gives_an_entry_or_an_error(folder: Path, content: bytes) -> None:
     (folder / "dkron-processor-email.yml").write_bytes(b"a: {host: h}\n" + content)
     with contextlib.suppress(NotSent):
-        assert entry("email", "a", Provider).host == "h"
+        assert (await entry("email", "a", Provider)).host == "h"
 
 
-def test_a_missing_file(folder: Path) -> None:
+async def test_a_missing_file(folder: Path) -> None:
     with pytest.raises(
         NotSent, match=r"there is no dkron-processor-email\.yml: create it in /etc/dkron on every server"
     ):
-        entry("email", "a", Provider)
+        await entry("email", "a", Provider)
