@@ -60,13 +60,14 @@ async def switch(resources: Resources, epoch: Versioned[Epoch]) -> None:
             old = Cursor(resources.now()) if mirror.cursor is None else mirror.cursor.value
             time, job = mine.value.position(old)
             operations.append(Put(keys.cursor(), encode(Cursor(time, job, old.commit + 1, notified=old.notified))))
+        seen = mirror.revision
         try:
             guards = [guard(keys.epoch(), epoch), guard(keys.pairing(), mine)]
             await mirror.reached(await resources.store.commit(guards, operations))
         except Conflict as conflict:
             if conflict.key == keys.epoch():
                 raise Deposed("another server has claimed the lead") from None
-            await mirror.reached(mirror.revision + 1)
+            await mirror.reached(seen + 1)
         except StoreError as error:
             raise Deposed(f"can't switch between scheduling and standing by: {error}") from error
 

@@ -1,0 +1,42 @@
+"""A leader takes up the role that its cluster has in a pair."""
+
+from __future__ import annotations
+
+import asyncio
+from types import SimpleNamespace
+
+from msgspec.structs import replace
+
+from dkronpy.catalog.keys import Keys, encode
+from dkronpy.catalog.mirror import Mirror
+from dkronpy.leader.standby import switch
+from dkronpy.model.records import Epoch
+from dkronpy.model.standby import Pairing
+from dkronpy.store.contract import Put
+from tests.support.memory_store import MemoryStore
+
+KEYS = Keys("dkron")
+
+
+async def test_a_switch_goes_on_if_the_mirror_has_the_conflicting_write_already() -> None:
+    store = MemoryStore()
+    await store.open()
+    mirror = Mirror(store, KEYS)
+    watching = asyncio.create_task(mirror.run())
+    pairing = Pairing("east", standby=True, pending=True)
+    epoch = Put(KEYS.epoch(), encode(Epoch(1, "s1", 0)))
+    await mirror.reached(await store.commit([], [epoch, Put(KEYS.pairing(), encode(pairing))]))
+    rivals = [Put(KEYS.pairing(), encode(replace(pairing, trouble="no answer")))]
+
+    async def commit(guards, operations) -> int:
+        if rivals:
+            await mirror.reached(await store.commit([], [rivals.pop()]))
+        return await store.commit(guards, operations)
+
+    try:
+        async with asyncio.timeout(5):
+            await switch(SimpleNamespace(mirror=mirror, keys=KEYS, store=SimpleNamespace(commit=commit)), mirror.epoch)
+    finally:
+        watching.cancel()
+        await store.close()
+    assert mirror.pairing.value == replace(pairing, trouble="no answer", pending=False)
