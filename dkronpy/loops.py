@@ -43,6 +43,14 @@ class Separated:
         return asyncio.wrap_future(submit(func, *args), loop=cast("asyncio.AbstractEventLoop", self))
 
 
+async def canonical_name(host: str, within: float) -> str:
+    """Return a host's full name as the resolver knows it, or "" if it gives none. Raises UnicodeError or OSError,
+    including TimeoutError after `within` seconds."""
+    async with asyncio.timeout(within):
+        addresses = await asyncio.get_running_loop().getaddrinfo(host, None, flags=socket.AI_CANONNAME)
+    return next((name for _, _, _, name, _ in addresses if name), "")
+
+
 def is_address(host: object) -> bool:
     """Whether a host is an IP address, which needs no look-up."""
     try:

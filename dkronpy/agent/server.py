@@ -353,7 +353,7 @@ class Server:
         report: Callable[[], Faults],
         broadcast: Callable[[str, bytes], None],
     ) -> Watchdog:
-        """Return the watchdog. `faults` make the node unhealthy, `report` returns all that the node has, and
+        """Return the watchdog. `faults` returns what makes the node unhealthy, `report` returns all its faults, and
         `broadcast` sends a gossip event."""
         surroundings = Surroundings(
             settings=self._settings(),

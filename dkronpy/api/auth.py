@@ -9,7 +9,6 @@ import socket
 import ssl
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from ipaddress import ip_address
 from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
@@ -26,6 +25,7 @@ from dkronpy.api.requests import sender
 from dkronpy.api.sign_in.people import is_trusted
 from dkronpy.api.sign_in.routes import BROWSED
 from dkronpy.config import Settings
+from dkronpy.loops import canonical_name, is_address
 from dkronpy.tls.outgoing import default_context
 from dkronpy.tls.pem import BadCertificate, PemFile, check_dates
 from dkronpy.tls.port import Expiry, Renewed
@@ -135,15 +135,11 @@ def names_node(host: str, settings: Settings) -> bool:
     name = host_name(host)
     if name is None:
         return False
-    if _PRIVATE_NAME.fullmatch(name):
+    if _PRIVATE_NAME.fullmatch(name) or is_address(name):
         return True
-    try:
-        ip_address(name)
-    except ValueError:
-        origins = {urlsplit(origin).hostname or "" for origin in (*settings.cors_origin, settings.public_url)}
-        ours = {settings.node_name, settings.http_addr.host, settings.advertise_addr.host}
-        return name in {ours_name.lower().rstrip(".") for ours_name in ours | origins} - {""}
-    return True
+    origins = {urlsplit(origin).hostname or "" for origin in (*settings.cors_origin, settings.public_url)}
+    ours = {settings.node_name, settings.http_addr.host, settings.advertise_addr.host}
+    return name in {ours_name.lower().rstrip(".") for ours_name in ours | origins} - {""}
 
 
 async def machine_names() -> frozenset[str]:
@@ -151,12 +147,10 @@ async def machine_names() -> frozenset[str]:
     name = socket.gethostname()
     names = {name}
     try:
-        async with asyncio.timeout(LOOKUP):
-            addresses = await asyncio.get_running_loop().getaddrinfo(name, None, flags=socket.AI_CANONNAME)
-        names.update(full for _, _, _, full, _ in addresses if full)
+        names.add(await canonical_name(name, LOOKUP) or name)
     except (OSError, UnicodeError) as error:
         log.info("the full name of this machine is unknown: %s", error)
-    return frozenset(addresses.lower().rstrip(".") for addresses in names)
+    return frozenset(each.lower().rstrip(".") for each in names)
 
 
 def host_name(host: str) -> str | None:

@@ -31,8 +31,8 @@ Send: TypeAlias = Callable[[str, Notification], Coroutine[Any, Any, Delivery]]
 
 
 class Notifier:
-    """`send` delivers a notification. `report` gets the result of each attempt, and `may_send`
-    says whether a notification may be sent now."""
+    """`send` delivers a notification. `report` gets the result of each attempt, and `may_send` says whether a
+    notification may be sent now."""
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""Sends requests to the outside through the proxy that the environment names. Requests between nodes take none.
+"""Sends requests to the outside through the proxy that the environment names. Nodes reach each other directly.
 
 aiohttp's own `trust_env` would also send loopback to the proxy, and the logins of `~/.netrc` to any server."""
 

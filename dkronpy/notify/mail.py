@@ -8,7 +8,7 @@ import ipaddress
 import re
 import socket
 import ssl
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from email.errors import HeaderParseError
@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from dkronpy.config import Settings
+from dkronpy.loops import canonical_name
 from dkronpy.model.channel import MAIL_ADDRESS, Encryption, Mail
 from dkronpy.model.notification import Notification
 from dkronpy.model.units import SECOND
@@ -69,9 +70,7 @@ class MailServer(msgspec.Struct, frozen=True):
             return False
 
 
-async def deliver(
-    server: MailServer, mail: EmailMessage, receivers: Sequence[str], helo: str = ""
-) -> Mapping[str, NotSent]:
+async def deliver(server: MailServer, mail: EmailMessage, receivers: Sequence[str], helo: str) -> dict[str, NotSent]:
     """Send a mail to these addresses, after a greeting with `helo` or this machine's name. Return why the server
     rejects some of them. Raises NotSent for all other failures."""
     import aiosmtplib
@@ -114,8 +113,7 @@ async def _full_name() -> str:
     name = socket.gethostname()
     if "." not in name:
         with suppress(OSError, UnicodeError):  # TimeoutError, too
-            async with asyncio.timeout(_LOOK_UP):
-                name = (await asyncio.get_running_loop().getaddrinfo(name, None, flags=socket.AI_CANONNAME))[0][3]
+            name = await canonical_name(name, _LOOK_UP)
     return name if _FULL_NAME.fullmatch(name) and not name.startswith("localhost.") else ""
 
 
@@ -147,7 +145,7 @@ async def _log_in(client: aiosmtplib.SMTP, server: MailServer) -> None:
 
 
 def _failure(server: MailServer, error: Exception, sender: str) -> NotSent:
-    """An answer of 5xx to the sender, a receiver or the mail is final. One about the login is not: it is not about the
+    """A 5xx answer to the sender, a receiver or the mail is final. A failed login is not: it says nothing about the
     mail."""
     from aiosmtplib import SMTPDataError, SMTPRecipientRefused, SMTPSenderRefused
 
@@ -174,7 +172,7 @@ def _why(server: MailServer, error: Exception, sender: str) -> str:
             return f"{server} rejects the receiver {one_line(error.recipient, 100)}{answer}"
         case aiosmtplib.SMTPHeloError():
             answer = quoted(f"{error.code} {error.message}", secrets)
-            return f"{server} rejects the greeting, whose name mail-helo can change{answer}"
+            return f"{server} rejects this server's name, which mail-helo can change{answer}"
         case aiosmtplib.SMTPResponseException():
             return f"{server} does not accept the mail{quoted(f'{error.code} {error.message}', secrets)}"
         case ssl.SSLCertVerificationError():
@@ -217,7 +215,7 @@ class Mailer:
         does not have it, and Undeliverable if no further attempt can change that."""
         results = self._settled.get(id, {})
         if left := [receiver for receiver in receivers if receiver not in results]:
-            results = results | dict.fromkeys(left) | dict(await deliver(server, mail, left, settings.mail_helo))
+            results = results | dict.fromkeys(left) | await deliver(server, mail, left, settings.mail_helo)
         self._settled.pop(id, None)
         errors = [error for receiver in receivers if (error := results[receiver]) is not None]
         if not errors:
