@@ -96,7 +96,7 @@ class Candidacy:
     def servers(self) -> list[Member]:
         """Return the servers that take part in elections, including failed ones, which may come back."""
         here, voters = (MemberStatus.ALIVE, MemberStatus.FAILED), self._voters()
-        servers = [m for m in self._members() if m.tags.get("server") == "true" and m.status in here]
+        servers = [m for m in self._members() if m.is_server and m.status in here]
         return servers if voters is None else [server for server in servers if server.name in voters]
 
     def peers(self) -> list[Peer]:

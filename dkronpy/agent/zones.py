@@ -135,4 +135,4 @@ class ZoneKeeper:
         return [f"the server {server} has the zone {name}, but jobs without one run in the cluster's, {ours}: {fix}"]
 
     def _others(self) -> list[Member]:
-        return [node for node in self._nodes() if node.name != self._name and node.tags.get("server") == "true"]
+        return [node for node in self._nodes() if node.name != self._name and node.is_server]

@@ -121,7 +121,7 @@ class DrillRoutes:
     def _servers(self) -> dict[str, Member]:
         """Return the servers that have not left, by name."""
         members = sorted(self._services.cluster.members(), key=lambda member: member.name)
-        return {m.name: m for m in members if m.tags.get("server") == "true" and m.status in EXPECTED}
+        return {m.name: m for m in members if m.is_server and m.status in EXPECTED}
 
     async def _condition(self, server: Member, strike: Strike | None = None) -> Condition:
         """Return a server's condition. If it does not answer, that is its fault."""

@@ -110,7 +110,7 @@ class NodeRoutes:
                 name=member.name,
                 address=join_host_port(member.addr, member.port),
                 status=member.status.name.lower(),
-                server=member.tags.get("server") == "true",
+                server=member.is_server,
                 leader=member.name == leader,
                 version=member.tags.get("version", ""),
                 tags=member.tags,

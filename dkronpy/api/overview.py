@@ -271,7 +271,7 @@ class OverviewRoutes:
                 alive=sum(member.alive for member in members),
                 failed=sum(member.status is MemberStatus.FAILED for member in members),
                 left=sum(member.status in (MemberStatus.LEFT, MemberStatus.LEAVING) for member in members),
-                servers=sum(member.alive and member.tags.get("server") == "true" for member in members),
+                servers=sum(member.alive and member.is_server for member in members),
                 drained=sum(member.alive and member.name in mirror.drains for member in members),
             ),
             jobs=self._jobs(visibility),

@@ -47,6 +47,10 @@ class Member(msgspec.Struct, frozen=True, gc=False):
         return self.status is MemberStatus.ALIVE
 
     @property
+    def is_server(self) -> bool:
+        return self.tags.get("server") == "true"
+
+    @property
     def executors(self) -> Sequence[str]:
         """The executors that the node announces: those that it can run now, but other nodes may lack."""
         return [name for name in self._announced if name[:1] != "-"]

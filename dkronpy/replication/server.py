@@ -129,7 +129,7 @@ class Replication:
         server that is about to give way leaves the agents to the other one."""
         here = self.here
         own = {here.name, *here.membership.voters}
-        strangers = [m for m in members if m.alive and m.tags.get("server") == "true" and m.name not in own]
+        strangers = [m for m in members if m.alive and m.is_server and m.name not in own]
         if not strangers:
             return members
         if self.alone and (not here.me.used or rules.stronger_rival(here.me, here.survey.others)):

@@ -99,7 +99,7 @@ class Survey:
 
     def alive(self) -> dict[str, str]:
         """Return the RPC addresses of the other servers that gossip believes to be alive."""
-        servers = [member for member in self._members() if member.alive and member.tags.get("server") == "true"]
+        servers = [member for member in self._members() if member.alive and member.is_server]
         return {server.name: server.tags["rpc_addr"] for server in servers if server.name != self._name}
 
     async def look(self, remembered: Mapping[str, str] | None = None) -> list[Standing]:

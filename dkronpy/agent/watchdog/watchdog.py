@@ -346,5 +346,5 @@ class Watchdog:
     def _alive(self, *, servers: bool) -> set[str]:
         """Return the living nodes, or only the living servers."""
         nodes = self._around.nodes()
-        names = {node.name for node in nodes if node.alive and (not servers or node.tags.get("server") == "true")}
+        names = {node.name for node in nodes if node.alive and (not servers or node.is_server)}
         return names | {self._name}
