@@ -56,8 +56,8 @@ from dkronpy.api.runs import RunRoutes, TriggerRoutes
 from dkronpy.api.saved_views import SavedViewRoutes
 from dkronpy.api.schedules import HeatmapRoutes, ScheduleRoutes, ZoneRoutes
 from dkronpy.api.secrets import SecretRoutes
+from dkronpy.api.senders import address_of
 from dkronpy.api.servers import ServerRoutes
-from dkronpy.api.sign_in.people import address_of
 from dkronpy.api.sign_in.routes import SignInRoutes
 from dkronpy.api.silences import SilenceRoutes
 from dkronpy.api.standby import StandbyRoutes, check_writable

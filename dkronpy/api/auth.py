@@ -21,8 +21,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 from dkronpy.api.answers import Problem
 from dkronpy.api.external_runs import is_ping
 from dkronpy.api.links import is_use
-from dkronpy.api.requests import sender
-from dkronpy.api.sign_in.people import is_trusted
+from dkronpy.api.senders import comes_from, peer
 from dkronpy.api.sign_in.routes import BROWSED
 from dkronpy.config import Settings
 from dkronpy.loops import canonical_name, is_address
@@ -80,7 +79,7 @@ class Gate:
         if host and not self._hosts.get(host):
             # Over TLS, browsers check the certificate, which other sites lack. A page that points its own host name
             # here has no token and no cookie, but a proxy may sign it in.
-            secret = settings.demands_sign_in and not (settings.auth_proxy_header and is_trusted(request, settings))
+            secret = settings.demands_sign_in and not comes_from(request, settings.auth_proxy_from)
             if not (secret or request.secure or await self._is_ours(host, settings)):
                 return Problem(
                     421,
@@ -245,7 +244,7 @@ class Tls(Renewed[Credentials]):
                 "in its http-client-ca-file has signed"
             )
             return Problem(421, detail).response()
-        if request.secure or ((address := sender(request)) is not None and address.is_loopback):
+        if request.secure or ((address := peer(request)) is not None and address.is_loopback):
             return None
         upgrade = {"Upgrade": "TLS/1.2, HTTP/1.1", "Connection": "Upgrade"}
         return Problem(426, "this server requires TLS: write https:// instead of http://", headers=upgrade).response()

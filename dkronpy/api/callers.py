@@ -16,7 +16,8 @@ from dkronpy.api.context import Services
 from dkronpy.api.external_runs import is_ping
 from dkronpy.api.links import is_use
 from dkronpy.api.requests import subject_of
-from dkronpy.api.sign_in.people import Person, address_of, by_cookie, by_proxy, is_in
+from dkronpy.api.senders import address_of
+from dkronpy.api.sign_in.people import Person, by_cookie, by_proxy, is_in
 from dkronpy.catalog.accounts import all_roles
 from dkronpy.catalog.audit import Auditor
 from dkronpy.catalog.mirror import Mirror

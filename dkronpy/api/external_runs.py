@@ -11,7 +11,8 @@ from aiohttp import web
 from dkronpy.api.access import by, needs
 from dkronpy.api.answers import Problem, answer, invalid
 from dkronpy.api.context import Context
-from dkronpy.api.requests import integer, json_object, read_body, sender
+from dkronpy.api.requests import integer, json_object, read_body
+from dkronpy.api.senders import address_of
 from dkronpy.model.access import Need
 from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.execution import execution_id
@@ -139,7 +140,7 @@ class PingRoutes:
         if not _RUN.fullmatch(run):
             raise invalid(("rid", "must have at most 59 letters, digits and '-'"))
         output, size = await _end_of_body(request)
-        host = str(sender(request) or "unknown")
+        host = address_of(request, self._settings()) or "unknown"
         match signal:
             case "start" | "log":
                 ends, code = False, None

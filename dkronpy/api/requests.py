@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Any, Final
 
 import msgspec
@@ -23,15 +22,6 @@ MAX_BODY: Final = 1 << 20
 _DECODER: Final = msgspec.json.Decoder(float_hook=Number)
 _ESCAPE: Final = re.compile(r"\\(?:ud[89ab]..\\ud[c-f]..|(?P<half>ud[89a-f][0-9a-f]{2})|.)", re.IGNORECASE)
 """An escape in a JSON string. `half` is a surrogate without its partner."""
-
-
-def sender(request: web.Request) -> IPv4Address | IPv6Address | None:
-    """Return the address from which a request comes, as an IPv4 address where it stands for one. None if it is not
-    known."""
-    if not request.remote:
-        return None
-    address = ip_address(request.remote.partition("%")[0])
-    return getattr(address, "ipv4_mapped", None) or address
 
 
 def subject_of(path: str) -> str:

@@ -254,4 +254,7 @@ class SignInSettings(BaseModel):
                 "anybody else could send this header, too"
             )
         if (self.auth_proxy_from or self.auth_proxy_groups_header) and not self.auth_proxy_header:
-            yield "auth-proxy-from and auth-proxy-groups-header: add auth-proxy-header, or remove them"
+            yield (
+                "auth-proxy-from and auth-proxy-groups-header: add auth-proxy-header, or remove them; a proxy that "
+                "signs nobody in belongs in trusted-proxies"
+            )

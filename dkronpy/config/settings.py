@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import socket
+from ipaddress import IPv4Network, IPv6Network
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Self, get_origin
 from urllib.parse import urlsplit
@@ -168,6 +169,16 @@ class Settings(SignInSettings, NotificationSettings):
         tuple[str, ...],
         values.origins,
         About(Group.SECURITY, "ORIGIN", "a web site whose pages may use the HTTP API; repeatable; * allows every site"),
+    ] = ()
+    trusted_proxies: Annotated[
+        tuple[IPv4Network | IPv6Network, ...],
+        values.networks,
+        About(
+            Group.SECURITY,
+            "ADDR",
+            "an address or network of a proxy whose X-Forwarded-For names the sender of a request; repeatable",
+            reloadable=True,
+        ),
     ] = ()
     encrypt: Annotated[
         bytes | None,

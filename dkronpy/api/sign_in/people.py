@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from ipaddress import ip_address
 from typing import Final
 from urllib.parse import urlsplit
 
 from aiohttp import web
 
 from dkronpy.api.answers import Problem
-from dkronpy.api.requests import sender
+from dkronpy.api.senders import address_of, comes_from
 from dkronpy.catalog.accounts import WebSessions
 from dkronpy.config import Settings
 from dkronpy.model.access import fits
@@ -96,7 +95,7 @@ def by_proxy(request: web.Request, settings: Settings) -> Person | None:
     names = _values(request, settings.auth_proxy_header)
     if not any(names):
         return None
-    if not is_trusted(request, settings):
+    if not comes_from(request, settings.auth_proxy_from):
         raise _unknown(
             f"the header {settings.auth_proxy_header} does not count from {request.remote}: if that is the proxy that "
             "signs people in, add it to auth-proxy-from",
@@ -112,25 +111,6 @@ def by_proxy(request: web.Request, settings: Settings) -> Person | None:
 
 def _values(request: web.Request, header: str) -> list[str]:
     return [*request.headers.getall(header, ())] if header else []
-
-
-def is_trusted(request: web.Request, settings: Settings) -> bool:
-    """Whether the request comes from a proxy that signs people in."""
-    if not settings.auth_proxy_from or (address := sender(request)) is None:
-        return False
-    return any(address in network for network in settings.auth_proxy_from)
-
-
-def address_of(request: web.Request, settings: Settings) -> str:
-    """Return the address of whoever sent a request. A trusted proxy names it at the end of X-Forwarded-For."""
-    address = str(sender(request) or "")
-    if is_trusted(request, settings):
-        forwarded = request.headers.getall("X-Forwarded-For", ())
-        try:
-            return str(ip_address(",".join(forwarded).rpartition(",")[2].strip()))
-        except ValueError:
-            return address
-    return address
 
 
 def split_groups(text: str) -> list[str]:

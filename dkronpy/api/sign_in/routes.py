@@ -16,7 +16,8 @@ from aiohttp import web
 from dkronpy.api.access import by, caller, needs
 from dkronpy.api.answers import Problem, answer
 from dkronpy.api.context import Context
-from dkronpy.api.sign_in.people import COOKIE, address_of, base_url, checked_name, drop_cookie, set_cookie
+from dkronpy.api.senders import address_of
+from dkronpy.api.sign_in.people import COOKIE, base_url, checked_name, drop_cookie, set_cookie
 from dkronpy.api.sign_in.provider import Attempt, Provider, ProviderDown, ProviderError, Statement
 from dkronpy.config import Settings
 from dkronpy.model.access import Need

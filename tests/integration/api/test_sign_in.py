@@ -216,6 +216,20 @@ async def test_a_proxy_signs_people_in(tmp_path: Path) -> None:
         assert "auth-proxy-from" in await problem(await api.get("/v1/jobs", headers=anna), 401)
 
 
+async def test_acts_and_pings_behind_a_proxy_have_the_senders_address(tmp_path: Path) -> None:
+    async with api_node(tmp_path) as node, TestClient(TestServer(node.app)) as api:
+        forwarded = {"X-Forwarded-For": "192.0.2.7"}
+        assert (await api.post("/v1/jobs", json=job("before"), headers=forwarded)).status == 201
+        change(node, trusted_proxies=("127.0.0.1",))
+        elsewhere = {"name": "after", "executor": "external"}
+        assert (await api.post("/v1/jobs", json=elsewhere, headers=forwarded)).status == 201
+        origins = {act.value.name: act.value.origin for act in node.mirror.activity.values()}
+        assert origins == {"before": "127.0.0.1", "after": "192.0.2.7"}
+        url = await (await api.get("/v1/jobs/after/ping")).json()
+        assert (await api.post(url["path"], headers=forwarded)).status == 200
+        assert [report.value.host for report in node.mirror.host_reports.values()] == ["192.0.2.7"]
+
+
 async def test_a_session_expires(node: ApiNode, api: TestClient, provider: IdentityProvider) -> None:
     change(node, session_lifetime="1h")
     await sign_in(api)

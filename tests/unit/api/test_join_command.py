@@ -62,6 +62,7 @@ def test_a_server_joins_the_living_servers_and_starts_no_cluster_of_its_own() ->
         ["--allow-su=none", "--allow-commands=/bin/echo a, 'b c'", "--allow-executors=shell,http"],
         ["--http-addr=:8443", "--allow-unauthenticated", "--cors-origin=*", "--mail-subject-prefix=[a b] "],
         ["--auth-proxy-header=Remote-User", "--auth-proxy-from=10.0.0.0/24", "--statsd-addr=stats"],
+        ["--trusted-proxies=10.0.0.5,fd00::/64"],
     ],
 )
 def test_the_new_server_has_the_same_settings(options: list[str]) -> None:

@@ -878,6 +878,7 @@ def test_kinds():
         "standby-of",
         "backend-machine",
         "cors-origin",
+        "trusted-proxies",
         "metrics-quantiles",
         "dog-statsd-tags",
         "allow-su",
