@@ -4880,6 +4880,7 @@ components:
         tlsCertificateFile: {type: string, x-type: text, description: A PEM file with the client certificate.}
         tlsCertificateKeyFile: {type: string, x-type: text, description: A PEM file with its key.}
         tlsRootCAsFile: {type: string, x-type: text, description: A PEM file with the CAs to trust instead of the system's.}
+        tlsRootCAs: {type: string, x-type: text, description: 'The content of such a file, so that the nodes need none.'}
         noProxy: {type: string, x-type: boolean, description: 'Connects directly, even if the agent''s environment names a proxy.'}
     KafkaOptions:
       type: object

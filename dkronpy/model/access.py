@@ -183,8 +183,6 @@ READING: Final = Access((Role("viewer", Level.VIEWER, output=True),))
 
 Refusal = tuple[str, str]
 """A field of the job, and what the role allows there."""
-_FILES: Final = {"certificate": "tlsCertificateFile", "key": "tlsCertificateKeyFile", "authorities": "tlsRootCAsFile"}
-"""The fields of `HttpConfig` that name files, and their options."""
 
 
 def refusals(access: Access, old: Job | None, new: Job) -> Sequence[Refusal]:
@@ -249,9 +247,7 @@ def _as_other_user(role: Role, job: Job) -> Iterator[Refusal]:
         return
     config, why = executors.parse(job.executor, job.executor_config), f"role {role.name!r} does not allow that"
     if isinstance(config, HttpConfig):
-        for field, option in _FILES.items():
-            if getattr(config, field):
-                yield f"executor_config.{option}", f"the agent reads the file as its own user: {why}"
+        yield from _of_request(config, why)
         return
     if isinstance(config, HostedConfig):
         if not fits(job.executor, [pattern for pattern in role.executors if pattern != "*"]):
@@ -272,6 +268,20 @@ def _as_other_user(role: Role, job: Job) -> Iterator[Refusal]:
         for field, env in envs.items():
             if "PWD" in env:
                 yield field, f"the agent enters the directory PWD as its own user: {why}"
+
+
+def _of_request(config: HttpConfig, why: str) -> Iterator[Refusal]:
+    """Yield the options for which the agent reads a file, and the one that would do without the file of authorities."""
+    reads = f"the agent reads the file as its own user: {why}"
+    instead = "put the certificate of the server's authority into tlsRootCAs instead"
+    if config.certificate:
+        yield "executor_config.tlsCertificateFile", reads
+    if config.key:
+        yield "executor_config.tlsCertificateKeyFile", reads
+    if config.authorities:
+        yield "executor_config.tlsRootCAsFile", f"{reads}; {instead}"
+    if not config.verify:
+        yield "executor_config.tlsNoVerifyPeer", f"lets anybody pose as the server: {why}; {instead}"
 
 
 def _is_user(config: ShellConfig, allowed: Sequence[str]) -> bool:

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
 
 _LONGEST_PATTERN: Final = 10_000
 _TOKEN: Final = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")  # RFC 9110, 5.6.2
+_CERTIFICATE: Final = re.compile(r"-----BEGIN CERTIFICATE-----[A-Za-z0-9+/=\s]+-----END CERTIFICATE-----", re.ASCII)
 
 
 class HttpConfig(msgspec.Struct, frozen=True, gc=False):
@@ -48,6 +49,8 @@ class HttpConfig(msgspec.Struct, frozen=True, gc=False):
     key: str
     authorities: str
     """`certificate`, `key` and `authorities` are paths of PEM files. Empty: no client certificate; the system's CAs."""
+    authorities_pem: str
+    """The certificates themselves, instead of a file with them."""
     direct: bool
     """Whether to do without the proxy of the node's environment."""
 
@@ -70,10 +73,13 @@ def parse_http(config: Mapping[str, str]) -> HttpConfig:
         certificate=reader.read("tlsCertificateFile", text_without_nul, ""),
         key=reader.read("tlsCertificateKeyFile", text_without_nul, ""),
         authorities=reader.read("tlsRootCAsFile", text_without_nul, ""),
+        authorities_pem=reader.read("tlsRootCAs", _certificates, ""),
         direct=reader.read("noProxy", boolean, False),
     )
     if parsed.key and not parsed.certificate:
         reader.complain("tlsCertificateFile", "is empty, but tlsCertificateKeyFile is not: write both or none")
+    if parsed.authorities and parsed.authorities_pem:
+        reader.complain("tlsRootCAs", "is set, and so is tlsRootCAsFile: write only one of them")
     if reader.problems:
         raise ConfigError(reader.problems)
     return parsed
@@ -99,6 +105,15 @@ def _headers(text: str) -> tuple[tuple[str, str], ...]:
             raise ValueError(f"{line[:80]!r} is not a header: {fix}")
         headers.append((name.strip(), value))
     return tuple(headers)
+
+
+def _certificates(text: str) -> str:
+    """Return the certificates in a PEM text, without the comments between them, which may not be ASCII."""
+    if "PRIVATE KEY-----" in text:
+        raise ValueError("contains a private key: write only the certificates of the authorities")
+    if not (certificates := _CERTIFICATE.findall(text)):
+        raise ValueError("has no certificate: write the content of a PEM file, from -----BEGIN CERTIFICATE----- on")
+    return "\n".join(certificates)
 
 
 def parse_codes(text: str) -> tuple[int, ...]:
@@ -139,6 +154,7 @@ HTTP: Final = Description(
         Option("tlsCertificateFile", description="A PEM file with the client certificate."),
         Option("tlsCertificateKeyFile", description="A PEM file with its key."),
         Option("tlsRootCAsFile", description="A PEM file with the CAs to trust instead of the system's."),
+        Option("tlsRootCAs", description="The content of such a file, so that the nodes need none."),
         Option("noProxy", OptionType.BOOLEAN, "Connects directly, even if the agent's environment names a proxy."),
     ),
 )

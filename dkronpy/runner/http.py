@@ -200,22 +200,22 @@ async def _tls(config: HttpConfig) -> ssl.SSLContext:
     Raises UnusableFile.
     """
     paths = (config.certificate, config.key, config.authorities)
-    if config.verify and not any(paths):
+    if config.verify and not (any(paths) or config.authorities_pem):
         return https_context()
-    return await _FILES.ask(_current_tls_context, config.verify, paths)
+    return await _FILES.ask(_current_tls_context, config.verify, config.authorities_pem, paths)
 
 
-def _current_tls_context(verify: bool, paths: tuple[str, str, str]) -> ssl.SSLContext:
+def _current_tls_context(verify: bool, pem: str, paths: tuple[str, str, str]) -> ssl.SSLContext:
     changed = tuple(version_of(path) if path else None for path in paths)
-    return _tls_context(verify, *paths, changed)
+    return _tls_context(verify, pem, *paths, changed)
 
 
 @lru_cache(maxsize=64)
 def _tls_context(
-    verify: bool, certificate: str, key: str, authorities: str, _changed: tuple[Version, ...]
+    verify: bool, pem: str, certificate: str, key: str, authorities: str, _changed: tuple[Version, ...]
 ) -> ssl.SSLContext:
     """Return the same context for the same files, because aiohttp pools connections by context."""
-    context = client_context("the server", TlsFiles(authorities or None, certificate or None, key or None))
+    context = client_context("the server", TlsFiles(authorities or None, certificate or None, key or None), pem)
     if not verify:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE

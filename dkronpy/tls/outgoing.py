@@ -32,12 +32,15 @@ class TlsFiles(NamedTuple):
     key: Name = None
 
 
-def default_context(authorities: Name = None, purpose: ssl.Purpose = ssl.Purpose.SERVER_AUTH) -> ssl.SSLContext:
-    """Return a context that checks certificates alike on every version of Python. Raises OSError.
+def default_context(
+    authorities: Name = None, purpose: ssl.Purpose = ssl.Purpose.SERVER_AUTH, pem: str = ""
+) -> ssl.SSLContext:
+    """Return a context that checks certificates alike on every version of Python. It trusts the authorities in a file
+    or in the text `pem`, or else the system's. Raises OSError.
 
     From 3.13 on, Python's own default refuses certificates without key identifiers, as many private authorities make
     them. It also trusts an intermediate authority without its root, which older versions don't."""
-    context = ssl.create_default_context(purpose, cafile=authorities)  # noqa: TID251
+    context = ssl.create_default_context(purpose, cafile=authorities, cadata=pem or None)  # noqa: TID251
     context.verify_flags = (context.verify_flags | ssl.VERIFY_X509_PARTIAL_CHAIN) & ~ssl.VERIFY_X509_STRICT
     return context
 
@@ -50,14 +53,14 @@ def https_context() -> ssl.SSLContext:
     return context
 
 
-def client_context(peer: str, files: TlsFiles) -> ssl.SSLContext:
-    """Return the context for TLS with `peer`. Raises UnusableFile."""
+def client_context(peer: str, files: TlsFiles, pem: str = "") -> ssl.SSLContext:
+    """Return the context for TLS with `peer`. `pem` has authorities that are in no file. Raises UnusableFile."""
     try:
-        context = default_context(files.ca)
+        context = default_context(files.ca, pem=pem)
         if files.cert is not None:
             context.load_cert_chain(files.cert, files.key, password="")  # without one, it would ask on the terminal
     except OSError as error:  # includes ssl.SSLError
-        names = ", ".join(str(file) for file in files if file is not None)
+        names = ", ".join(str(file) for file in (*files, pem and "the authorities in the job") if file)
         raise UnusableFile(f"can't use a file for TLS with {peer} ({names}): {error}") from error
     return context
 

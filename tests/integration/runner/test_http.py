@@ -205,6 +205,28 @@ async def test_certificates_are_verified_by_default(agent: Agent, tmp_path: Path
         await server.cleanup()
 
 
+async def test_a_job_can_contain_the_authority_that_it_trusts(agent: Agent, tmp_path: Path):
+    (tmp_path / "other").mkdir()
+    files, other = Files(tmp_path), Files(tmp_path / "other")
+    tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    tls.load_cert_chain(files.certificate, files.key)
+    server, url = await serve(tls)
+
+    async def error(pem: str) -> str:
+        return (await request(agent, url + "/code/200", tlsRootCAs=pem)).error
+
+    try:
+        bundle = f"# Zürich\n{other.certificate.read_text()}\n{files.certificate.read_text()}"
+        assert await error(files.certificate.read_text()) == ""
+        assert await error(bundle.replace("\n", "\r\n")) == ""
+        assert "certificate is rejected" in await error(other.certificate.read_text())
+        assert "authorities in the job" in await error("-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----")
+        assert "tlsRootCAs: has no certificate" in await error(str(files.certificate))
+        assert "tlsRootCAs: contains a private key" in await error(files.key.read_text())
+    finally:
+        await server.cleanup()
+
+
 async def test_a_client_certificate(agent: Agent, tmp_path: Path):
     files = Files(tmp_path)
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=str(files.certificate))

@@ -93,6 +93,7 @@ def test_any_user_includes_the_agents() -> None:
             "parameters.0.name",
         ),
         (http(tlsRootCAsFile="/etc/ca.pem"), "executor_config.tlsRootCAsFile"),
+        (http(tlsNoVerifyPeer="true"), "executor_config.tlsNoVerifyPeer"),
         (http(tlsCertificateFile="/etc/agent.pem"), "executor_config.tlsCertificateFile"),
         (made(config={"su": "team-a"}, processors={"files": {"log_dir": "/etc/cron.d"}}), "processors.files"),
         (made(config={"su": "team-a"}, processors={"files": {}}), "processors.files"),
@@ -110,7 +111,8 @@ def test_jobs_do_nothing_as_the_agents_user(job: Job, field: str) -> None:
 def test_jobs_may_do_what_needs_no_rights_of_the_agent() -> None:
     team = editor(users=("team-a",))
     for job in (
-        http(headers='["A: b"]'),
+        http(headers='["A: b"]', tlsNoVerifyPeer="false"),
+        http(tlsRootCAs="-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----"),
         made(config={"su": "team-a", "run_dir": "true", "env": "LD_PRELOAD=x"}, processors={"log": {}, "syslog": {}}),
         made(config={"su": "team-a"}, processors={"syslog": {"address": "udp://logs.example:514"}}),
         parse_job({"name": "elsewhere", "executor": "external"}),
