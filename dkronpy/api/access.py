@@ -15,6 +15,7 @@ from dkronpy.api.answers import Problem, no_job
 from dkronpy.catalog.chains import blockers
 from dkronpy.catalog.mirror import Change, Mirror, Versioned
 from dkronpy.model.access import EVERYTHING, Access, Need, Refusal, env_refusals, refusals
+from dkronpy.model.credentials import Via
 from dkronpy.model.fields import SpecError
 from dkronpy.model.job import Edit, Job
 from dkronpy.model.silence import Silence, is_named
@@ -39,6 +40,9 @@ class Caller:
     access: Access
     groups: tuple[str, ...] = ()
     session: str = ""
+    via: Via = Via.NOTHING
+    digest: str = ""
+    """That of their token, if they have one."""
 
 
 CALLER: Final = web.RequestKey("caller", Caller)

@@ -24,7 +24,7 @@ from dkronpy.catalog.mirror import Mirror
 from dkronpy.config import Scope
 from dkronpy.model.access import EVERYTHING, READING, Access, Need
 from dkronpy.model.activity import Action, ObjectKind
-from dkronpy.model.credentials import digest_of
+from dkronpy.model.credentials import Via, digest_of
 from dkronpy.model.times import rfc3339
 
 log = logging.getLogger(__name__)
@@ -78,7 +78,8 @@ class Callers:
         person = by_cookie(request, settings, self._sessions) or by_proxy(request, settings)
         if person is None or not is_own_page(request, settings):
             return None
-        return Caller(person.name, self.access_of_person(person), person.groups, person.session)
+        via = Via.PROVIDER if person.session else Via.PROXY
+        return Caller(person.name, self.access_of_person(person), person.groups, person.session, via)
 
     def access_of_person(self, person: Person) -> Access:
         """Return what the groups of somebody who has signed in allow."""
@@ -91,7 +92,7 @@ class Callers:
         found: Caller | None = None
         for token in self._settings().tokens:
             if hmac.compare_digest(token.digest, digest):
-                found = Caller(token.name, _ACCESS[token.scope])
+                found = Caller(token.name, _ACCESS[token.scope], via=Via.TOKEN_FILE, digest=digest.hex())
         return found
 
     def _of_store(self, secret: str, address: str) -> Caller:
@@ -107,7 +108,7 @@ class Callers:
         if token.expired(self._now()):
             raise _unusable(f"token {name!r} expired at {rfc3339(token.expires)}: ask an administrator for a new one")
         self._tokens.uses.note(name, address)
-        return Caller(name, self.access_of(token.roles))
+        return Caller(name, self.access_of(token.roles), via=Via.TOKEN, digest=token.digest)
 
     def access_of(self, roles: Iterable[str], groups: Iterable[str] = ()) -> Access:
         """Return what somebody may do who has these roles, and is in these groups of the identity provider. It is the

@@ -8,12 +8,28 @@ import hmac
 import re
 import secrets
 from collections.abc import Container, Mapping
+from enum import StrEnum
 from typing import Final, Self
 
 import msgspec
 
 from dkronpy.model.environment import OPTIONS, secrets_in
 from dkronpy.model.job import Job
+
+
+class Via(StrEnum):
+    """How a server knows who somebody is."""
+
+    NOTHING = "nothing"
+    """It lets everybody in."""
+    TOKEN = "token"
+    """By a token that an administrator has made."""
+    TOKEN_FILE = "token-file"
+    PROVIDER = "provider"
+    """They have signed in at the identity provider."""
+    PROXY = "proxy"
+    """A proxy signs them in."""
+
 
 # ---- Tokens that administrators make. The store has only their digests.
 
