@@ -3514,6 +3514,7 @@ paths:
         - {name: name, in: query, description: "Only about objects with this name. Runs, links, pings and backfills have that of their job.", schema: {type: string}}
         - {name: from, in: query, description: Only from this address., schema: {type: string}}
         - {name: allowed, in: query, description: "Only refusals (`false`), or everything else.", schema: {type: boolean}}
+        - {name: job_values, in: query, description: "Acts on jobs get their `changes`, too, as long as the job exists. This takes longer.", schema: {type: boolean}}
         - {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 100}}
         - {name: cursor, in: query, description: "The `X-Next-Cursor` of the page before.", schema: {type: string, pattern: "^[0-9]{20}-[0-9a-f]{6}$"}}
       responses:
@@ -5415,7 +5416,7 @@ components:
     Act:
       type: object
       description: What somebody did, or tried if it was not `allowed`. `kind` and `name` say to what.
-      required: [id, at, by, action, kind, name, run_id, execution, detail, from, allowed, count]
+      required: [id, at, by, action, kind, name, run_id, execution, detail, from, allowed, count, changes, cut]
       properties:
         id: {type: string}
         at: {type: string, format: date-time}
@@ -5433,6 +5434,12 @@ components:
         allowed: {type: boolean, description: False if the request was refused.}
         count: {type: integer, description: How often this was done in a row. Refusals and acts that change nothing in the store are counted
             for up to ten minutes.}
+        changes:
+          type: object
+          additionalProperties: {$ref: '#/components/schemas/Difference'}
+          description: The old and new values, by the paths of their fields, such as `tags.team`. Null stands for no value, and `***` for
+            a secret. Empty if the caller may not read the object. Jobs only have them with `job_values`.
+        cut: {type: boolean, description: 'Whether values were too large, so that they are shortened or left out.'}
     Action:
       type: string
       enum: [created, changed, enabled, disabled, deleted, restored, ran, ended, cleared, paused, resumed, drained, undrained, used, tested,

@@ -13,6 +13,7 @@ from aiohttp import web
 from dkronpy.api.access import Visibility, needs
 from dkronpy.api.answers import answer, invalid, no_job
 from dkronpy.api.context import Context
+from dkronpy.api.job_values import with_job_values, writes_job
 from dkronpy.api.requests import integer, switch, time
 from dkronpy.api.shapes import Timestamp, one_of
 from dkronpy.catalog.job_names import job_name
@@ -29,6 +30,19 @@ MAX_LIMIT: Final = 1000
 _PARTS: Final = 10
 """How many times `MAX_LIMIT` acts one request examines for a caller who sees only some."""
 _CURSOR: Final = re.compile(r"\d{20}-[0-9a-f]{6}", re.ASCII)
+_READERS: Final[dict[str, Need]] = {
+    ObjectKind.TOKEN: Need.ADMIN,
+    ObjectKind.SESSION: Need.ADMIN,
+    ObjectKind.SECRET: Need.EDIT,
+}
+"""What it takes to read those objects that not everybody who sees an act may read."""
+
+
+class DifferenceShape(msgspec.Struct, frozen=True):
+    """The values of a field before and after a change."""
+
+    old: Any
+    new: Any
 
 
 class AuditEntryShape(msgspec.Struct, frozen=True, gc=False):
@@ -58,6 +72,11 @@ class AuditEntryShape(msgspec.Struct, frozen=True, gc=False):
     count: int
     """How often this was done in a row. Refusals and acts that change nothing in the store are counted for up to ten
     minutes."""
+    changes: dict[str, DifferenceShape]
+    """The old and new values, by the paths of their fields, such as `tags.team`. Null stands for no value, and `***`
+    for a secret. Empty if the caller may not read the object. Jobs only have them with `job_values`."""
+    cut: bool
+    """Whether values were too large, so that they are shortened or left out."""
 
 
 class ActivityRoutes:
@@ -65,6 +84,7 @@ class ActivityRoutes:
         self._context = context
         self._mirror = context.services.mirror
         self._history = context.services.history
+        self._jobs = context.services.catalog.jobs
 
     def routes(self) -> list[web.RouteDef]:
         return [web.get("/v1/activity", self.all)]
@@ -72,9 +92,17 @@ class ActivityRoutes:
     @needs(Need.VIEW)
     async def all(self, request: web.Request) -> web.Response:
         limit = integer(request, "limit", DEFAULT_LIMIT, least=1, most=MAX_LIMIT)
-        acts, cursor = await self._page(self._query(request), self._context.visibility(request), limit)
-        shapes = [act_shape(id, act) for id, act in acts]
+        visibility, job_values = self._context.visibility(request), switch(request, "job_values")
+        acts, cursor = await self._page(self._query(request), visibility, limit)
+        if job_values:
+            acts = await self._with_job_values(acts, visibility)
+        shapes = [act_shape(id, act, values=sees_values(visibility, act)) for id, act in acts]
         return answer(request, shapes, headers={"X-Next-Cursor": cursor} if cursor else None)
+
+    async def _with_job_values(self, acts: Sequence[Found], visibility: Visibility) -> list[Found]:
+        names = {act.name for _, act in acts if writes_job(act)}
+        edits = {name: visibility.edits(await self._jobs.edits(name)) for name in names}
+        return [(id, with_job_values(act, edits[act.name]) if writes_job(act) else act) for id, act in acts]
 
     def _query(self, request: web.Request) -> AuditQuery:
         """Raises Problem 400."""
@@ -122,12 +150,17 @@ def sees_act(visibility: Visibility, act: AuditEntry) -> bool:
     return visibility.unlimited or (act.kind in OF_JOBS and act.name != "" and visibility.sees(act.name))
 
 
+def sees_values(visibility: Visibility, act: AuditEntry) -> bool:
+    """Whether a caller who sees an act may also read its object."""
+    return act.kind not in _READERS or visibility.access.allows(_READERS[act.kind], act.name)
+
+
 def _first_id(at: int) -> str:
     """Return what sorts before the ids of all acts at this time (ns) and later."""
     return f"{min(max(at, 0), 10**20 - 1):020d}"
 
 
-def act_shape(id: str, act: AuditEntry) -> AuditEntryShape:
+def act_shape(id: str, act: AuditEntry, *, values: bool = True) -> AuditEntryShape:
     return AuditEntryShape(
         id=id,
         at=rfc3339(act.at),
@@ -141,6 +174,8 @@ def act_shape(id: str, act: AuditEntry) -> AuditEntryShape:
         origin=act.origin,
         allowed=act.allowed,
         count=act.count,
+        changes={one.field: DifferenceShape(one.old, one.new) for one in act.changes if values},
+        cut=act.cut and values,
     )
 
 
@@ -152,13 +187,6 @@ def _choice(request: web.Request, name: str, choices: type[StrEnum]) -> str:
 
 
 # ---- GET /v1/jobs/{job}/changes: who changed a job's definition, when and how.
-
-
-class DifferenceShape(msgspec.Struct, frozen=True):
-    """The values of a field before and after a change."""
-
-    old: Any
-    new: Any
 
 
 class ChangeShape(msgspec.Struct, frozen=True):

@@ -133,7 +133,7 @@ def build(services: Services, job_json: JobJson) -> web.Application:
         RoleRoutes(context),
         TokenRoutes(context),
         SettingsRoutes(context),
-        SignInRoutes(context),
+        SignInRoutes(context, callers.access_of_person),
         SessionRoutes(context, callers),
         RetentionRoutes(context),
         SourceRoutes(context),

@@ -13,7 +13,7 @@ from aiohttp import web
 from msgspec.structs import asdict
 
 from dkronpy.api.access import Visibility, needs
-from dkronpy.api.activity import act_shape, sees_act
+from dkronpy.api.activity import act_shape, sees_act, sees_values
 from dkronpy.api.answers import encode, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.job_json import JobJson
@@ -59,6 +59,8 @@ class Version(NamedTuple):
     """The other jobs that the JSON of a job leaves out."""
     output: bool = True
     """Whether the JSON of an execution tells what the run returned."""
+    values: bool = True
+    """Whether the JSON of an act has its old and new values."""
 
 
 class EventJson:
@@ -91,7 +93,8 @@ class EventJson:
             case "silences":
                 seen = visibility.sees_silence(new or old)
             case "activity":
-                seen = sees_act(visibility, new or old)
+                version = Version(_change(old, new), values=sees_values(visibility, new or old))
+                return version if sees_act(visibility, new or old) else None
             case _:
                 seen = True
         return Version(_change(old, new)) if seen else None
@@ -129,7 +132,7 @@ class EventJson:
             case "pause" if new is not None:
                 return encode({"paused": not new.until, "reason": new.reason})
             case "activity" if new is not None:
-                return encode(act_shape(change.name, new))
+                return encode(act_shape(change.name, new, values=version.values))
             case _:
                 return None
 

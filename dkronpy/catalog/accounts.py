@@ -17,6 +17,8 @@ from dkronpy.catalog.writing import HasDependents, JobError, NamedRecords, NameT
 from dkronpy.model.access import BUILT_IN, Role
 from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.credentials import TokenRecord, WebSession, digest_of, new_token
+from dkronpy.model.differences import FieldValues
+from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND, parse_duration
 from dkronpy.store.contract import Delete, Guard, Operation, Put, Store, StoreError
 
@@ -83,6 +85,9 @@ class Roles(NamedRecords[Role]):
     def _kind(self) -> RecordKind[str, Role]:
         return self._keys.role
 
+    def _values(self, name: str, record: Role) -> FieldValues:
+        return {field: value for field, value in record.document().items() if field != "name"}
+
     async def put(self, role: Role, *, by: str) -> tuple[Role | None, Role]:
         """Write a role that is not built in. Return the old and the new one."""
 
@@ -130,6 +135,9 @@ class Tokens(NamedRecords[TokenRecord]):
     def _kind(self) -> RecordKind[str, TokenRecord]:
         return self._keys.token
 
+    def _values(self, name: str, record: TokenRecord) -> FieldValues:
+        return {"roles": record.roles, "expires_at": rfc3339(record.expires) if record.expires else "never"}
+
     def _content(self, record: TokenRecord) -> TokenRecord | None:
         return None if record.revoked else record
 
@@ -159,7 +167,8 @@ class Tokens(NamedRecords[TokenRecord]):
             granted = [guard(self._keys.role(role), self._mirror.roles.get(role)) for role in record.roles]
             guards = [guard(key, existing), *granted]
             operations: list[Operation] = [Put(key, encode(record))]
-            operations.append(self._audit(by, Action.CREATED, ObjectKind.TOKEN, name, detail=", ".join(record.roles)))
+            detail, values = ", ".join(record.roles), self._values(name, record)
+            operations.append(self._audit(by, Action.CREATED, ObjectKind.TOKEN, name, detail=detail, new=values))
             for old in self._forgotten(now, name):
                 guards.append(guard(self._keys.token(old), self._mirror.tokens[old]))
                 operations.append(Delete(self._keys.token(old)))
@@ -214,15 +223,16 @@ class WebSessions(Writer):
         sessions = {id: session.value for id, session in self._mirror.sessions.items() if session.value.expires > now}
         return dict(sorted(sessions.items(), key=lambda item: item[1].since, reverse=True))
 
-    async def begin(self, session: WebSession) -> str:
-        """Store a new session, which begins now, and return its cookie."""
+    async def begin(self, session: WebSession, roles: Sequence[str]) -> str:
+        """Store a new session, which begins now, and return its cookie. Its act records the person's `roles`."""
         cookie = secrets.token_urlsafe(32)
         key = self._keys.session(digest_of(cookie))
         now = self._now()
         old = [id for id, other in self._mirror.sessions.items() if other.value.expires <= now][:_SESSIONS_SWEPT]
         operations: list[Operation] = [Put(key, encode(session))]
         operations += [Delete(self._keys.session(id)) for id in old]
-        operations.append(self._audit(session.name, Action.SIGNED_IN, ObjectKind.SESSION, session.name))
+        values = {"groups": session.groups, "roles": roles, "expires_at": rfc3339(session.expires)}
+        operations.append(self._audit(session.name, Action.SIGNED_IN, ObjectKind.SESSION, session.name, new=values))
         await self._commit([Guard(key, 0)], operations)
         return cookie
 

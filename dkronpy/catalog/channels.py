@@ -21,6 +21,7 @@ from dkronpy.model.channel_secrets import (
     split_secrets,
     with_secrets,
 )
+from dkronpy.model.differences import MASK, Concealed, FieldValues, by_path
 from dkronpy.model.fields import SpecError, validated
 from dkronpy.model.notification import OWNER
 from dkronpy.planning.exclusions import blackout_spans
@@ -49,6 +50,14 @@ class Channels(SealedRecords[ChannelRecord]):
     @property
     def _kind(self) -> RecordKind[str, ChannelRecord]:
         return self._keys.channel
+
+    def _values(self, name: str, record: ChannelRecord) -> FieldValues:
+        values = dict(by_path(record.channel.document()))
+        secrets = self._readable_secrets(name, record) or dict.fromkeys(record.secrets, record.sealed)
+        values |= {field: Concealed(secret, values.get(field) or MASK) for field, secret in secrets.items()}
+        if body := values.get("webhook.body"):  # some services want their key there
+            values["webhook.body"] = Concealed(body)
+        return values
 
     def _content(self, record: ChannelRecord) -> Channel:
         return record.channel

@@ -28,7 +28,7 @@ class ClusterZones(Writer):
                 return old
             return old.changed(name, rule_of(name), self._now(), by=by)
 
-        old, new = await self._update(self._keys.zone, None, make, lambda _, __: self._changed(name, by))
+        old, new = await self._update(self._keys.zone, None, make, lambda old, _: self._changed(old, name, by))
         return old != new
 
     async def choose(self, name: str, *, by: str) -> None:
@@ -38,10 +38,11 @@ class ClusterZones(Writer):
             current = (old or _first(default_zone().name, "")).pinned
             return current if current.name == name else current.changed(name, rule_of(name), self._now(), by=by)
 
-        await self._update(self._keys.zone, None, make, lambda _, __: self._changed(name, by))
+        await self._update(self._keys.zone, None, make, lambda old, _: self._changed(old, name, by))
 
-    def _changed(self, name: str, by: str) -> Put:
-        return self._audit(by, Action.CHANGED, ObjectKind.SETTINGS, detail=f"timezone: {name}")
+    def _changed(self, old: ClusterZone | None, name: str, by: str) -> Put:
+        before, after = {"timezone": None if old is None else old.name}, {"timezone": name}
+        return self._audit(by, Action.CHANGED, ObjectKind.SETTINGS, detail=f"timezone: {name}", old=before, new=after)
 
 
 def _first(name: str, server: str) -> ClusterZone:

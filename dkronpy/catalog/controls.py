@@ -12,11 +12,13 @@ from dkronpy.catalog.keys import RecordKind, encode
 from dkronpy.catalog.writing import MOST_NAMED, HasDependents, NamedRecords, Owned, Writer, is_owned
 from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.calendar import Calendar, CalendarRecord, CalendarRevision
+from dkronpy.model.differences import FieldValues, concealed
 from dkronpy.model.notification import Alarm
 from dkronpy.model.options import Description
 from dkronpy.model.records import ClusterSettings, ConcurrencyGroup, Drain, Pause, SourceRecord
 from dkronpy.model.takeover import Takeover
 from dkronpy.model.untagged import Growth
+from dkronpy.store.contract import Put
 
 # ---- The pause, the settings, which nodes are drained, and the takeover.
 
@@ -48,9 +50,15 @@ class Controls(Writer):
             self._keys.settings,
             None,
             lambda old: old if old and old.env == env else ClusterSettings(env, self._now(), by),
-            lambda old, _: self._audit(by, Action.CHANGED, ObjectKind.SETTINGS, detail=_changed(old, env)),
+            lambda old, _: self._changed_env({} if old is None else old.env, env, by),
         )
         return settings
+
+    def _changed_env(self, old: dict[str, str], new: dict[str, str], by: str) -> Put:
+        """Record the names of the variables that differ. Their values may be secrets."""
+        names = ", ".join(name for name in {**old, **new} if old.get(name) != new.get(name))
+        before, after = ({"env": concealed(env)} for env in (old, new))
+        return self._audit(by, Action.CHANGED, ObjectKind.SETTINGS, detail=names, old=before, new=after)
 
     async def drain(self, node: str, *, by: str) -> Drain:
         """Keep tags from picking a node. If it is drained already, keep that record."""
@@ -77,12 +85,6 @@ class Controls(Writer):
         await self._update(self._keys.takeover, None, lambda old: change(old or Takeover()))
 
 
-def _changed(old: ClusterSettings | None, env: dict[str, str]) -> str:
-    """Return the names of the variables that differ. Their values may be secrets."""
-    before = {} if old is None else old.env
-    return ", ".join(name for name in {**before, **env} if before.get(name) != env.get(name))
-
-
 # ---- Calendars, each stored with its latest revisions.
 
 KEPT_REVISIONS: Final = 7 * 86_400_000_000_000
@@ -97,6 +99,9 @@ class Calendars(NamedRecords[CalendarRecord]):
     @property
     def _kind(self) -> RecordKind[str, CalendarRecord]:
         return self._keys.calendar
+
+    def _values(self, name: str, record: CalendarRecord) -> FieldValues:
+        return (self._content(record) or Calendar()).document()
 
     def _content(self, record: CalendarRecord) -> Calendar | None:
         return record.revisions[-1].calendar if record.revisions else None
@@ -139,6 +144,9 @@ class ConcurrencyGroups(NamedRecords[ConcurrencyGroup]):
     @property
     def _kind(self) -> RecordKind[str, ConcurrencyGroup]:
         return self._keys.concurrency_group
+
+    def _values(self, name: str, record: ConcurrencyGroup) -> FieldValues:
+        return {"max": record.max, "description": record.description, "source": record.source}
 
     async def define(
         self,

@@ -166,11 +166,13 @@ class Jobs(Writer):
 
     def _written(self, by: str, old: Job | None, new: Job, *, restored: bool) -> Put:
         """Return the audit entry for writing a job."""
-        if restored:
-            return self._audit(by, Action.RESTORED, ObjectKind.JOB, new.name)
-        if old is not None and changed_fields(old, new) == ("disabled",):
-            return self._audit(by, Action.DISABLED if new.disabled else Action.ENABLED, ObjectKind.JOB, new.name)
-        return self._audit_edit(by, ObjectKind.JOB, new.name, old, new)
+        if restored or old is None:
+            action, detail = Action.RESTORED if restored else Action.CREATED, ""
+        elif (fields := changed_fields(old, new)) == ("disabled",):
+            action, detail = Action.DISABLED if new.disabled else Action.ENABLED, ""
+        else:
+            action, detail = Action.CHANGED, ", ".join(fields)
+        return self._audit(by, action, ObjectKind.JOB, new.name, detail=detail, version=new.since)
 
     def _missing_counts(self, old: Job | None, name: str, backup: JobState) -> JobState | None:
         """Return the counters of a backup if the leader has to add them to the job's state; None if it has them."""
@@ -215,7 +217,7 @@ class Jobs(Writer):
             operations = [
                 Delete(keys.job(name)),
                 Put(keys.edit(name, since), encode(Edit(since, by))),
-                self._audit_edit(by, ObjectKind.JOB, name, current.value, None),
+                self._audit(by, Action.DELETED, ObjectKind.JOB, name, version=since),
                 *(Delete(keys.silence(id)) for id in self._mirror.silences_of(name)),
             ]
             if name in self._mirror.backfills:

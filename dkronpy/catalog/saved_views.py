@@ -5,6 +5,7 @@ from __future__ import annotations
 from dkronpy.catalog.keys import RecordKind
 from dkronpy.catalog.writing import NamedRecords
 from dkronpy.model.activity import ObjectKind
+from dkronpy.model.differences import FieldValues
 from dkronpy.model.fields import SpecError
 from dkronpy.model.saved_view import MAX_VIEWS, ViewRecord
 
@@ -15,6 +16,9 @@ class SavedViews(NamedRecords[ViewRecord]):
     @property
     def _kind(self) -> RecordKind[str, ViewRecord]:
         return self._keys.view
+
+    def _values(self, name: str, record: ViewRecord) -> FieldValues:
+        return {"address": record.address}
 
     async def put(self, name: str, address: str, *, by: str) -> tuple[ViewRecord | None, ViewRecord]:
         """Save a view, and return it as it was and as it is. Raises SpecError if there is no room for a new one."""

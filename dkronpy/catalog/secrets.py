@@ -20,6 +20,7 @@ from dkronpy.catalog.writing import MOST_NAMED, HasDependents, NamedRecords
 from dkronpy.model.activity import ObjectKind
 from dkronpy.model.channel import ChannelRecord
 from dkronpy.model.credentials import SecretRecord, no_secret, used_by
+from dkronpy.model.differences import Concealed, FieldValues
 from dkronpy.model.fields import SpecError
 from dkronpy.store.contract import Store
 
@@ -162,6 +163,9 @@ class JobSecrets(SealedRecords[SecretRecord]):
     @property
     def _kind(self) -> RecordKind[str, SecretRecord]:
         return self._keys.secret
+
+    def _values(self, name: str, record: SecretRecord) -> FieldValues:
+        return {"value": Concealed(record.sealed), "description": record.description}
 
     def _hidden_changes(self, name: str, old: SecretRecord, new: SecretRecord) -> Sequence[str]:
         return ("value",) if old.sealed != new.sealed else ()

@@ -13,6 +13,7 @@ import msgspec
 from dkronpy.catalog.keys import RecordKind, encode
 from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.model.activity import MAX_DETAIL, Action, AuditEntry, ObjectKind, changed_fields
+from dkronpy.model.differences import FieldValues, differences
 from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.records import ConcurrencyGroup, Deed, Receipt
 from dkronpy.store.contract import Conflict, Delete, Guard, Operation, Put, Store
@@ -216,25 +217,24 @@ class Writer:
         return Guard(self._keys.lineage, revision)
 
     def _audit(
-        self, by: str, action: Action, kind: ObjectKind, name: str = "", *, run: str = "", detail: str = ""
-    ) -> Put:
-        """Return the operation that writes an audit entry. It belongs in the commit that it is about."""
-        entry = AuditEntry(self._now(), by, action, kind, name, run, detail[:MAX_DETAIL], ORIGIN.get())
-        return Put(self._keys.audit_entry(audit_id(entry)), encode(entry))
-
-    def _audit_edit(
         self,
         by: str,
+        action: Action,
         kind: ObjectKind,
-        name: str,
-        old: msgspec.Struct | None,
-        new: msgspec.Struct | None,
-        more: Sequence[str] = (),
+        name: str = "",
+        *,
+        run: str = "",
+        detail: str = "",
+        old: FieldValues | None = None,
+        new: FieldValues | None = None,
+        version: int = 0,
     ) -> Put:
-        """Record that an object was created, changed or deleted. `more` names changed fields that neither value
-        shows."""
-        action = Action.DELETED if new is None else Action.CREATED if old is None else Action.CHANGED
-        return self._audit(by, action, kind, name, detail=", ".join((*changed_fields(old, new), *more)))
+        """Return the operation that writes an audit entry. It belongs in the commit that it is about. The entry keeps
+        the values in which `old` and `new` differ. For a job, it only names the `version`."""
+        changes, cut = differences(old, new) if old or new else ((), False)
+        detail = detail[:MAX_DETAIL]
+        entry = AuditEntry(self._now(), by, action, kind, name, run, detail, ORIGIN.get(), 1, changes, cut, version)
+        return Put(self._keys.audit_entry(audit_id(entry)), encode(entry))
 
     def _put_revisions(self, revisions: Sequence[Job], by: str, restored: JobState | None = None) -> list[Put]:
         """Return the operations that make the last of a job's revisions its definition, and record an edit for each.
@@ -280,6 +280,10 @@ class NamedRecords(Writer, ABC, Generic[Stored]):
     def _kind(self) -> RecordKind[str, Stored]:
         """Where the records are stored."""
 
+    @abstractmethod
+    def _values(self, name: str, record: Stored) -> FieldValues:
+        """Return the values that acts keep of a record that has a `_content`. Secrets must be concealed."""
+
     def _content(self, record: Stored) -> msgspec.Struct | None:
         """Return the part of a record that users edit; None if the record only marks a deletion."""
         return record
@@ -298,7 +302,15 @@ class NamedRecords(Writer, ABC, Generic[Stored]):
         def audit(old: Stored | None, new: Any) -> Put:
             hidden = () if old is None or new is None else self._hidden_changes(name, old, new)
             before, after = (None if record is None else self._content(record) for record in (old, new))
-            return self._audit_edit(by, self._audited_as, name, before, after, hidden)
+            return self._audit(
+                by,
+                Action.DELETED if after is None else Action.CREATED if before is None else Action.CHANGED,
+                self._audited_as,
+                name,
+                detail=", ".join((*changed_fields(before, after), *hidden)),
+                old=None if old is None or before is None else self._values(name, old),
+                new=None if after is None else self._values(name, new),
+            )
 
         return await self._update(self._kind, name, make, audit)
 

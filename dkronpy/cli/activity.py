@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import json
 from typing import TYPE_CHECKING, Any, Final
 
+from dkronpy.cli.activity_export import KEYS, VALUE_KEYS, by_field, csv_lines, json_line
 from dkronpy.cli.context import Exit
 from dkronpy.cli.logs import looks
 from dkronpy.cli.output import Column, Format, Listing, cell, plain, state_style
@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from dkronpy.client import Act
 
 _FILTERS: Final = ("since", "until", "by", "from", "action", "kind", "name")
+_LIMIT: Final = 100
 _OVERLAP: Final = 10 * SECOND
 """How far back (ns) `--follow` asks again, because the servers' clocks differ."""
 
@@ -37,6 +38,8 @@ def add_commands(commands: Subcommands) -> None:
         examples=[
             "dkron activity --since 1d --by anna",
             "dkron activity --refused",
+            "dkron activity --kind role --values",
+            "dkron activity --since 90d --export csv > audit.csv",
             "dkron activity --follow --format json",
         ],
     )
@@ -56,27 +59,63 @@ def add_commands(commands: Subcommands) -> None:
         )
     command.add_argument("--name", metavar="NAME", help="only objects with this name")
     command.add_argument("--refused", action="store_true", help="only what was refused")
-    command.add_argument(
+    way = command.add_mutually_exclusive_group()
+    way.add_argument("--values", action="store_true", help="show each old and new value on a line, also those of jobs")
+    way.add_argument(
+        "--export",
+        choices=["csv", "jsonl"],
+        help="write all acts with their old and new values, as CSV or as one line of JSON each",
+    )
+    way.add_argument(
         "-f",
         "--follow",
         action="store_true",
         help="show the newest last, and new ones as they come; as JSON, each is one line",
     )
-    command.add_argument("--limit", metavar="N", type=count, default=100, help="how many; 0 means all (default: 100)")
+    command.add_argument(
+        "--limit", metavar="N", type=count, help=f"how many; 0 means all (default: {_LIMIT}, or all with --export)"
+    )
 
 
+_ACT = (
+    Column("TIME", lambda act: show_time(act["at"]), whole=True),
+    Column("WHO", lambda act: act["by"], least=10),
+    Column("FROM", lambda act: act.get("from", ""), rank=3),
+    Column("ACTION", lambda act: act["action"] + _times(act), style=state_style, whole=True),
+    Column("WHAT", lambda act: f"{act['kind']} {act['name']}".rstrip(), least=12),
+)
 _LISTING = Listing(
     (
-        Column("TIME", lambda act: show_time(act["at"]), whole=True),
-        Column("WHO", lambda act: act["by"], least=10),
-        Column("FROM", lambda act: act.get("from", ""), rank=3),
-        Column("ACTION", lambda act: act["action"] + _times(act), style=state_style, whole=True),
-        Column("WHAT", lambda act: f"{act['kind']} {act['name']}".rstrip(), least=12),
-        Column("DETAIL", lambda act: act["detail"], rank=1, least=10),
+        *_ACT,
+        Column("DETAIL", lambda act: _summary(act), rank=1, least=10),
         Column("RUN", lambda act: act["execution"] or act["run_id"], rank=2),
     ),
-    ("at", "by", "action", "kind", "name", "run_id", "execution", "detail", "from", "allowed", "count"),
+    KEYS,
 )
+_VALUES = Listing(
+    (
+        *_ACT,
+        Column("FIELD", lambda row: row["field"]),
+        Column("OLD", lambda row: cell(row.get("old"))),
+        Column("NEW", lambda row: cell(row.get("new"))),
+        Column("CUT", lambda row: "yes" if row.get("cut") else "", rank=1),
+    ),
+    VALUE_KEYS,
+)
+
+
+def _summary(act: Mapping[str, Any]) -> str:
+    """Return an act's detail and its values on one line. The detail of a change only repeats their names."""
+    parts = [f"{field}: {_change(act, **values)}" for field, values in act.get("changes", {}).items()]
+    if act["detail"] and not (parts and (act["action"] == Action.CHANGED or act["kind"] == ObjectKind.TOKEN)):
+        parts.insert(0, act["detail"])
+    return "; ".join(parts) + (" (cut)" if act.get("cut") else "")
+
+
+def _change(act: Mapping[str, Any], old: object, new: object) -> str:
+    if act["action"] == Action.CHANGED:
+        return f"{cell(old) or 'none'} → {cell(new) or 'none'}"
+    return cell(old if new is None else new)
 
 
 def _times(act: Mapping[str, Any]) -> str:
@@ -87,10 +126,20 @@ def list_activity(context: Context, arguments: Namespace) -> Exit:
     query = {name: value for name in _FILTERS if (value := getattr(arguments, name))}
     if arguments.refused:
         query["allowed"] = "false"
+    if arguments.values or arguments.export:
+        query["job_values"] = "true"
+    limit = arguments.limit if arguments.limit is not None else 0 if arguments.export else _LIMIT
     if arguments.follow:
-        _follow(context, query, arguments.limit)
+        _follow(context, query, limit)
         return Exit.OK
-    context.output.rows(context.client.activity(query, limit=arguments.limit), _LISTING, "No activity.")
+    acts, output = context.client.activity(query, limit=limit), context.output
+    if arguments.export:
+        for line in csv_lines(acts) if arguments.export == "csv" else map(json_line, acts):
+            output.write_utf8(line)
+    elif arguments.values and not output.form.structured:
+        output.rows(by_field(acts), _VALUES, "No activity.")
+    else:
+        output.rows(acts, _LISTING, "No activity.")
     return Exit.OK
 
 
@@ -126,6 +175,6 @@ def _print(context: Context, act: Mapping[str, Any]) -> None:
         case Format.TABULAR:
             output.line("\t".join(cell(act.get(key)) for key in _LISTING.keys))
         case Format.JSON:
-            output.write_utf8(json.dumps(act, ensure_ascii=False) + "\n")
+            output.write_utf8(json_line(act))
         case Format.YAML:
             output.data([act])

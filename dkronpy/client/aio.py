@@ -516,8 +516,9 @@ class AsyncClient:
     async def activity(self, query: Mapping[str, str] | None = None, *, limit: int = 0) -> AsyncGenerator[Act,]:
         """Yield who did or tried what, newest first. `limit` is the most to yield (0: no limit).
 
-        `query` may have `since`, `until`, `by`, `from`, `action`, `kind`, `name` and `allowed`."""
-        async for item in self._pages("/v1/activity", query, limit, 1000):
+        `query` may have `since`, `until`, `by`, `from`, `action`, `kind`, `name` and `allowed`. With `job_values`,
+        acts on jobs have their old and new values, too."""
+        async for item in self._pages("/v1/activity", query, limit, 200 if query and "job_values" in query else 1000):
             yield item
 
     async def recipients(self, job: str) -> Recipients:

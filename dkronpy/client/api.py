@@ -526,8 +526,9 @@ class Client:
     def activity(self, query: Mapping[str, str] | None = None, *, limit: int = 0) -> Iterator[Act]:
         """Yield who did or tried what, newest first. `limit` is the most to yield (0: no limit).
 
-        `query` may have `since`, `until`, `by`, `from`, `action`, `kind`, `name` and `allowed`."""
-        yield from self._pages("/v1/activity", query, limit, 1000)
+        `query` may have `since`, `until`, `by`, `from`, `action`, `kind`, `name` and `allowed`. With `job_values`,
+        acts on jobs have their old and new values, too."""
+        yield from self._pages("/v1/activity", query, limit, 200 if query and "job_values" in query else 1000)
 
     def recipients(self, job: str) -> Recipients:
         """Say who is told about a job, and of what."""

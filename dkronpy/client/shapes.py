@@ -39,6 +39,11 @@ class Act(_ActKeywords):
     count: int
     """How often this was done in a row. Refusals and acts that change nothing in the store are counted for up to ten
     minutes."""
+    changes: dict[str, dict[str, Any]]
+    """The old and new values, by the paths of their fields, such as `tags.team`. Null stands for no value, and `***`
+    for a secret. Empty if the caller may not read the object. Jobs only have them with `job_values`."""
+    cut: bool
+    """Whether values were too large, so that they are shortened or left out."""
 
 
 class Applied(TypedDict):

@@ -7,6 +7,8 @@ from typing import Final
 
 import msgspec
 
+from dkronpy.model.differences import Difference
+
 MAX_DETAIL: Final = 200
 """Characters kept of an act's detail."""
 OF_JOBS: Final = frozenset({"job", "run", "backfill", "link", "ping", "silence"})
@@ -105,6 +107,12 @@ class AuditEntry(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The address that the request came from. Empty if a node did it by itself."""
     count: int = 1
     """How often it was done in a row."""
+    changes: tuple[Difference, ...] = ()
+    """The old and new values. Those of jobs are not stored here, but in the edit that `version` names."""
+    cut: bool = False
+    """Whether values were shortened or left out."""
+    version: int = 0
+    """The `since` of the job's edit."""
 
     @property
     def allowed(self) -> bool:

@@ -6,6 +6,7 @@ import hmac
 import logging
 import secrets
 from base64 import urlsafe_b64decode, urlsafe_b64encode
+from collections.abc import Callable
 from html import escape
 from typing import Any, Final
 from urllib.parse import quote
@@ -17,10 +18,10 @@ from dkronpy.api.access import by, caller, needs
 from dkronpy.api.answers import Problem, answer
 from dkronpy.api.context import Context
 from dkronpy.api.senders import address_of
-from dkronpy.api.sign_in.people import COOKIE, base_url, checked_name, drop_cookie, set_cookie
+from dkronpy.api.sign_in.people import COOKIE, Person, base_url, checked_name, drop_cookie, set_cookie
 from dkronpy.api.sign_in.provider import Attempt, Provider, ProviderDown, ProviderError, Statement
 from dkronpy.config import Settings
-from dkronpy.model.access import Need
+from dkronpy.model.access import Access, Need
 from dkronpy.model.credentials import WebSession
 from dkronpy.model.units import SECOND
 
@@ -74,7 +75,8 @@ class EndedSessionsShape(msgspec.Struct, frozen=True):
 
 
 class SignInRoutes:
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, access_of: Callable[[Person], Access]) -> None:
+        self._access_of = access_of
         self._settings = context.services.settings
         self._sessions = context.services.catalog.sessions
         self._now = context.services.now
@@ -126,7 +128,9 @@ class SignInRoutes:
                 raise ProviderError(f"The identity provider has not signed you in: {said[:300]}")
             provider = self._provider(settings)
             statement = await provider.statement(request.query.get("code", ""), attempt, base + BACK)
-            cookie = await self._sessions.begin(self._session(settings, statement, address_of(request, settings)))
+            session = self._session(settings, statement, address_of(request, settings))
+            access = self._access_of(Person(session.name, session.groups))
+            cookie = await self._sessions.begin(session, [role.name for role in access.roles])
         except ProviderError as error:
             return _page(error)
         response = web.Response(

@@ -368,3 +368,16 @@ async def test_a_cookie_does_not_count_for_pages_of_other_sites(
             assert (await api.request(method, path, json=job(), headers=headers)).status in (401, 403)
     assert (await api.post("/v1/jobs", json=job())).status == 401  # a browser would say where it comes from
     assert not node.mirror.jobs
+
+
+async def test_a_sign_in_records_groups_and_roles(node: ApiNode, api: TestClient) -> None:
+    await node.catalog.roles.put(Role("shop", Level.EDITOR, groups=("user:*",)), by="root")
+    await node.catalog.roles.put(Role("other", Level.EDITOR, groups=("other",)), by="root")
+    await sign_in(api)
+    (act,) = await (await api.get("/v1/activity", params={"action": "signed-in"})).json()
+    (session,) = await (await api.get("/v1/sessions")).json()
+    assert {field: one["new"] for field, one in act["changes"].items()} == {
+        "groups": ["staff"],
+        "roles": ["admin", "shop"],
+        "expires_at": session["expires_at"],
+    }

@@ -8,6 +8,7 @@ import pytest
 
 from dkronpy.history.contract import AuditQuery
 from dkronpy.model.activity import AuditEntry
+from dkronpy.model.differences import Difference
 from tests.integration.history.conftest import HISTORIES, SECOND, T0, making
 
 if TYPE_CHECKING:
@@ -16,11 +17,12 @@ if TYPE_CHECKING:
     from dkronpy.history.contract import AuditLog, History
     from tests.integration.history.conftest import Make
 
+VALUES = (Difference("groups", ["Küche\0"], None), Difference("tags.$a", 1, [{"b.c": True}]))
 ACTS = (
     AuditEntry(T0, "anna", "created", "job", "a", origin="192.0.2.1"),
     AuditEntry(T0 + SECOND, "anna", "changed", "job", "a", detail="schedule", origin="192.0.2.1"),
     AuditEntry(T0 + 2 * SECOND, "ben", "refused", "job", "Größe\0", origin="2001:db8::1", count=3),
-    AuditEntry(T0 + 3 * SECOND, "n1:/etc/dsari", "deleted", "job", "b" * 300),
+    AuditEntry(T0 + 3 * SECOND, "n1:/etc/dsari", "deleted", "job", "b" * 300, changes=VALUES, cut=True, version=T0),
     AuditEntry(T0 + 4 * SECOND, "ben", "paused", "scheduling", origin="2001:db8::1"),
 )
 IDS = [f"{act.at:020d}-{number:06x}" for number, act in enumerate(ACTS)]

@@ -74,6 +74,8 @@ async def test_each_act_is_a_line_and_the_file_may_be_rotated(tmp_path: Path) ->
                 "from": "192.0.2.1",
                 "allowed": True,
                 "count": 1,
+                "changes": {},
+                "cut": False,
                 "node": "n1",
             }
         ]
