@@ -35,6 +35,7 @@ class Sshd(Server):
             "Port": port,
             "StrictModes": "no",
             "UsePAM": "no",
+            "Match": "User keys-only\nPasswordAuthentication no",
         }
         (folder / "config").write_text("".join(f"{name} {value}\n" for name, value in settings.items()))
         accounts = [f"{self.user}:x:0:0::{folder}:/bin/sh", "sshd:x:65533:65534::/run/sshd:/usr/sbin/nologin"]

@@ -18,7 +18,8 @@ class Ssh(Executor[SshOptions]):
     """The command, once the host may have started it."""
 
     async def run(self) -> int:
-        from dkronpy.executors.ssh.command import Command, connect
+        from dkronpy.executors.ssh.command import Command
+        from dkronpy.executors.ssh.login import connect
 
         options, address = self.options, parse_address(self.options.host)
         connection = await connect(address, options)

@@ -17,6 +17,7 @@ class SshOptions(ExecutorOptions, frozen=True):
     env: Annotated[dict[str, str], "Environment variables."] = {}  # noqa: RUF012
     input: Annotated[str, "The command's standard input."] = ""
     key: Annotated[str, "The private key: a file on the node, or a secret. None: the agent user's own keys."] = ""
+    passphrase: Annotated[str, "The passphrase of the private key, as a secret."] = ""
     password: Annotated[str, "The password of the user there, as a secret."] = ""
     known_hosts: Annotated[
         str, "The host's public key, or a file on the node that has it. None: the agent user's ~/.ssh/known_hosts."

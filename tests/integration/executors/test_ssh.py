@@ -137,7 +137,7 @@ async def test_a_command_that_ignores_term_is_killed(tmp_path):
 
 @pytest.mark.parametrize("silent", [False, True])
 async def test_a_lost_connection_leaves_the_result_unknown(server, tmp_path, monkeypatch, silent):
-    monkeypatch.setattr("dkronpy.executors.ssh.command._ALIVE_EVERY", 0.1)
+    monkeypatch.setattr("dkronpy.executors.ssh.login._ALIVE_EVERY", 0.1)
     async with Proxy(server.address) as proxy:
         command = "echo $$ ready | tr ' ' '\\n' > PIDS; exec sleep 60"
         async with running(tmp_path, command, host=f"{server.user}@{proxy.address}") as (started, _):
@@ -176,6 +176,50 @@ async def test_a_configuration_that_trusts_every_host_is_not_followed(tmp_path):
         await run("id", known_hosts="")
 
 
+@pytest.mark.parametrize("form", ["openssh", "pkcs1-pem", "pkcs8-pem"])
+@pytest.mark.parametrize("given", ["file", "text", "usual file"])
+async def test_a_key_with_a_passphrase(server, tmp_path, form, given):
+    private = asyncssh.generate_private_key("ecdsa-sha2-nistp256")
+    (path := tmp_path / ".ssh/id_ecdsa").parent.mkdir()
+    private.write_private_key(path, form, "geheim", rounds=1, ignore_few_rounds=True)
+    with server.accounts.open("ab") as file:
+        file.write(private.export_public_key())
+    key = {"file": str(path), "text": path.read_text(), "usual file": ""}[given]
+    with pytest.raises(Failed, match="write passphrase"):
+        await run("exit 3", key=key)
+    with pytest.raises(Failed, match=r"^passphrase: doesn't open the key") as failure:
+        await run("exit 3", key=key, passphrase="wrong")
+    assert failure.value.exit_code == 255
+    assert await run("exit 3", key=key, passphrase="geheim") == 3
+
+
+async def test_a_passphrase_for_a_key_of_the_configuration(server, tmp_path):
+    (tmp_path / ".ssh").mkdir()
+    asyncssh.read_private_key(server.key).write_private_key(tmp_path / "own", "pkcs8-pem", "geheim")
+    (tmp_path / ".ssh/config").write_text(f"Host *\n  IdentityFile {tmp_path}/own\n")
+    (tmp_path / ".ssh/known_hosts").write_text(f"* {server.public(server.host_key)}")
+    assert await run("exit 3", key="", known_hosts="", passphrase="geheim") == 3
+
+
+async def test_the_advice_is_about_what_was_rejected(server):
+    unknown = str(server.new_key("unknown"))
+    with pytest.raises(Failed, match=r"rejects the key: .*authorized_keys") as failure:
+        await run("id", key=unknown)
+    assert "password" not in str(failure.value)
+    with pytest.raises(Failed, match=r"rejects the key: .*; it rejects the password: "):
+        await run("id", key=unknown, password="wrong")
+    with pytest.raises(Failed, match=r"takes no passwords: write key$"):
+        await run("id", host=f"keys-only@{server.address}", key="", password="any")
+
+
+async def test_a_jump_host_that_rejects_the_login(server, tmp_path):
+    (tmp_path / ".ssh").mkdir()
+    (tmp_path / ".ssh/config").write_text(f"Host db1\n  HostName 127.0.0.1\n  ProxyJump {server.address}\n")
+    (tmp_path / ".ssh/known_hosts").write_text(f"* {server.public(server.host_key)}")
+    with pytest.raises(Failed, match="the jump host for db1 rejects the login"):
+        await run("id", host="db1", key="", password="any")
+
+
 class Device(asyncssh.SSHServer):
     """A server without a shell, for one user with a password."""
 
@@ -196,8 +240,10 @@ async def test_a_device_with_a_password(server, capsysbinary):
     ) as device:
         options = {"host": f"admin@127.0.0.1:{device.get_port()}", "key": "", "shell": False}
         assert await run("/system backup save", password="geheim", **options) == 0
-        with pytest.raises(Failed, match="rejects the login"):
+        with pytest.raises(Failed, match="rejects the password"):
             await run("/system backup save", password="secret", **options)
+        with pytest.raises(Failed, match="takes no keys: write password"):
+            await run("/system backup save", **options | {"key": str(server.key)})
     assert capsysbinary.readouterr().out == b"did /system backup save\n"
 
 
@@ -205,7 +251,8 @@ async def test_a_device_with_a_password(server, capsysbinary):
     ("options", "message"),
     [
         ({"key": "/no/key"}, "can't log in to .*/no/key"),
-        ({"key": "", "password": "wrong"}, "rejects the login"),
+        ({"key": "", "password": "wrong"}, "rejects the password: check password and the user's name$"),
+        ({"key": "/etc/passwd"}, "key: is not a private key"),
         ({"host": "127.0.0.1:1"}, "can't log in to 127.0.0.1: .*refused|Connect call failed"),
         ({"known_hosts": "/no/hosts"}, "not a known host.* >> /no/hosts"),
     ],
