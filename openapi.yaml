@@ -4781,6 +4781,8 @@ components:
       properties:
         image: {type: string, x-type: text, description: 'The image, such as alpine:3.20.'}
         command: {type: string, x-type: command, description: 'The command and its arguments. Default: the image''s.'}
+        shell: {type: string, x-type: boolean, description: 'Runs the command by the image''s /bin/sh instead of its entrypoint. Only then
+            do pipes, > and && work.'}
         entrypoint: {type: string, x-type: command, description: Replaces the image's entrypoint.}
         env: {type: string, x-type: map, description: Environment variables.}
         volumes: {type: string, x-type: list, description: 'Mounts as SOURCE:TARGET or SOURCE:TARGET:ro. The source is a path on the host,
@@ -4816,6 +4818,7 @@ components:
         cluster: {type: string, x-type: text, default: default, description: The cluster's name or ARN.}
         service: {type: string, x-type: text, description: 'The container that gets overrides and the variables. Default: the first.'}
         overrides: {type: string, x-type: list, description: 'Replaces the container''s command: a list, or words between commas.'}
+        shell: {type: string, x-type: boolean, description: 'Runs overrides by the image''s /bin/sh. Only then do pipes, > and && work.'}
         env: {type: string, x-type: map, description: Environment variables.}
         fargate: {type: string, x-type: boolean, description: 'Runs the task on Fargate. Default: where the cluster puts it.'}
         subnet: {type: string, x-type: list, description: 'The subnets, for the network mode awsvpc.'}
@@ -4920,6 +4923,7 @@ components:
         image: {type: string, x-type: text, description: 'The image, such as alpine:3.20. For more than one container, write a template
             instead.'}
         command: {type: string, x-type: command, description: 'The command and its arguments. Default: the image''s.'}
+        shell: {type: string, x-type: boolean, description: 'Runs the command by the image''s /bin/sh. Only then do pipes, > and && work.'}
         env: {type: string, x-type: map, description: 'Environment variables, also for the containers of a template.'}
         mem_limit: {type: string, x-type: size, description: The most memory that the container may use.}
         cpus: {type: string, x-type: number, description: 'How many processors it may use, such as 0.5.'}
@@ -5046,6 +5050,7 @@ components:
         env: {type: string, x-type: map, description: Environment variables.}
         input: {type: string, x-type: text, description: The command's standard input.}
         key: {type: string, x-type: text, description: 'The private key: a file on the node, or a secret. None: the agent user''s own keys.'}
+        passphrase: {type: string, x-type: text, description: 'The passphrase of the private key, as a secret.'}
         password: {type: string, x-type: text, description: 'The password of the user there, as a secret.'}
         known_hosts: {type: string, x-type: text, description: 'The host''s public key, or a file on the node that has it. None: the agent
             user''s ~/.ssh/known_hosts.'}

@@ -15,17 +15,19 @@ from dkronpy.catalog.jobs import MAX_ANCESTORS, MAX_DEPENDENTS, kept_shadow
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.writing import JobError
 from dkronpy.model import executors
+from dkronpy.model.container_commands import command_warnings
 from dkronpy.model.credentials import no_secret, used_by
 from dkronpy.model.dependency import LoopError, ancestors, generations
 from dkronpy.model.environment import OPTIONS, env_mistakes, parse_environment, secrets_in
 from dkronpy.model.fields import SpecError
 from dkronpy.model.job import Job, parse_job
+from dkronpy.model.later_options import later_option
 from dkronpy.model.member import Member, selects_none, split_count
 from dkronpy.model.notification import OWNER
 from dkronpy.model.options import OptionType, boolean, option_types
 from dkronpy.model.processors import PROCESSORS, check
 from dkronpy.model.scalars import text_of
-from dkronpy.model.shell import SHELL, lookalike, shell_syntax
+from dkronpy.model.shell import SHELL, lookalike, needs_shell, shell_syntax
 from dkronpy.model.units import parse_bytes
 from dkronpy.planning.exclusions import blackout_spans
 from dkronpy.planning.fires import compiled, first_after
@@ -89,6 +91,11 @@ def checked_job(
         yield from ((error.field, str(error)) for error in parents(job))
         if job.shadow and not (old is not None and old.shadow) and (names := servers_before_shadows(members())):
             yield "shadow", f"servers of an earlier release don't know shadows: upgrade {', '.join(names)} first"
+        if not restoring and (option := later_option(job.executor, job.executor_config)):
+            known = old is not None and later_option(old.executor, old.executor_config) == option
+            if not known and (names := servers_before_shadows(members())):
+                fix = f"upgrade {', '.join(names)} first"
+                yield f"executor_config.{option}", f"servers of an earlier release would let nodes ignore it: {fix}"
         if job.processors and not restoring:
             changed = {n: new for n, new in job.processors.items() if old is None or old.processors.get(n) != new}
             yield from check({n: new for n, new in changed.items() if not tolerant or n in PROCESSORS.known})
@@ -193,13 +200,8 @@ def warnings_of(job: Job) -> list[tuple[str, str]]:
         message = f"contains {strange!r}, which programs don't understand: write plain {plain}"
         warnings.append(("executor_config.command", message))
     if job.executor == SHELL.name and not boolean(config.get("shell") or "false") and (syntax := shell_syntax(command)):
-        *others, last = (part if part[0].isalpha() else f"'{part}'" for part in syntax)
-        message = (
-            f"contains {', '.join(others)}{' and ' * bool(others)}{last}, which only a shell understands: set "
-            "executor_config.shell to true, or put plain text in single quotes"
-        )
-        warnings.append(("executor_config.command", message))
-    return warnings
+        warnings.append(("executor_config.command", needs_shell(syntax)))
+    return warnings + command_warnings(job.executor, config)
 
 
 def reference_errors(

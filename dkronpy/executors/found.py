@@ -11,6 +11,7 @@ import msgspec
 
 from dkronpy.executors.contract import Executor, ExecutorOptions
 from dkronpy.model import executors
+from dkronpy.model.container_commands import with_script
 from dkronpy.model.options import Description
 from dkronpy.plugins.found import EXECUTORS, BrokenError, load, load_class, offered, package, report
 from dkronpy.plugins.options import describe, read_options
@@ -96,7 +97,7 @@ def read(
     name: str, executor: type[AnyExecutor], config: Mapping[str, str]
 ) -> tuple[ExecutorOptions | None, executors.Problems]:
     """Return a job's options for an executor; None if there are problems, as (field, message that names the fix)."""
-    return read_options(name, executor, "executor_config", config)
+    return read_options(name, executor, "executor_config", with_script(name, config))
 
 
 def _problems(name: str, executor: type[AnyExecutor], config: Mapping[str, str]) -> executors.Problems:

@@ -13,6 +13,7 @@ from dkronpy.catalog.secrets import Unusable
 from dkronpy.election.clocks import measure
 from dkronpy.leader.history_writer import HistoryWriter, Stored
 from dkronpy.leader.questions import OpenQuestions
+from dkronpy.model.later_options import later_option
 from dkronpy.model.member import Member
 from dkronpy.model.options import Description
 from dkronpy.model.order import (
@@ -177,6 +178,7 @@ class Sessions:
         self._secret = secret
         self._take_secrets: set[str] = set()
         """The nodes that can give secrets to executions."""
+        self._know_later_options: set[str] = set()
         self._warned = False
         self._ungranted: dict[str, int] = {}
         """The newest request for a start lease of each node that has yet to get it."""
@@ -245,6 +247,8 @@ class Sessions:
                 self.spools[session.node] = spool
                 self.offers[session.node] = message.executors
                 (self._take_secrets.add if message.takes_secrets else self._take_secrets.discard)(session.node)
+                later = self._know_later_options
+                (later.add if message.knows_later_options else later.discard)(session.node)
                 self._inbox.inventories.append((session.node, message))
                 self.questions.begin(session.node, message, session.send)
             case AnswerPart() | NoAnswer():
@@ -278,10 +282,17 @@ class Sessions:
             session = self._open.get(order.node)
             if not dispatch.spool or session is None or session is not planned_for.get(order.node):
                 continue
-            if (ready := self._with_secrets(order, session)) is not None:
+            if order.node not in self._know_later_options and (option := later_option(order.executor, order.config)):
+                self._refuse(order, f"node {order.node} doesn't know the option {option}: upgrade it")
+            elif (ready := self._with_secrets(order, session)) is not None:
                 self._grant(session)  # a slow store may have confirmed the renewal only together with this step
                 session.send(Orders(dispatch.spool, (ready,)))  # together, they might exceed a frame
                 self.unconfirmed[order.key] = now
+
+    def _refuse(self, order: Order, reason: str) -> None:
+        """Let the attempt fail without sending its order."""
+        self._inbox.reject(Rejected(order.key, reason), self._now())
+        self._wake()
 
     def _with_secrets(self, order: Order, session: Session) -> Order | None:
         """Add the secrets that the execution needs. If that is impossible, the attempt fails: return None."""
@@ -293,8 +304,7 @@ class Sessions:
                 raise Unusable(f"node {session.node} can't take secrets: upgrade it")
             secrets = {name: self._secret(name) for name in names}
         except Unusable as error:
-            self._inbox.reject(Rejected(order.key, str(error)), self._now())
-            self._wake()
+            self._refuse(order, str(error))
             return None
         if not (session.encrypted or self._warned):
             self._warned = True

@@ -187,6 +187,8 @@ class Inventory(msgspec.Struct, frozen=True, tag="inventory", array_like=True):
     """Whether the node can read a `QuestionPart`. Up to 0.2.0 it can't."""
     fault: str = ""
     """Why the node has no runner; empty if it has one. It starts nothing in this session, and ends it once it has."""
+    knows_later_options: bool = False
+    """Whether its executors know the options of `later_option`. Up to 0.2.0 they don't."""
 
 
 class Rejected(msgspec.Struct, frozen=True, tag="refused", array_like=True):

@@ -16,10 +16,13 @@ from dkronpy.model.options import ConfigError, Description, Option, OptionReader
 from dkronpy.model.units import SECOND, parse_bytes, parse_duration
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Mapping, Sequence
 
 # ---- Finds shell syntax in commands that run without a shell.
 
+SH: Final = ("/bin/sh", "-c")
+"""What runs a command with the option `shell`."""
+SHELL_FIX: Final = "set executor_config.shell to true, or put plain text in single quotes"
 _SPECIAL: Final = re.compile(r"[|&;<>$`*~#\n]")
 _QUOTED: Final = re.compile(r"""\\(?:.|$)|'[^']*'|"(?:[^"\\]|\\.)*\"""", re.DOTALL)
 _NOT_EXPANDED: Final = re.compile(r"\\.|[^$`{(\w]", re.DOTALL)
@@ -70,6 +73,12 @@ def shell_syntax(command: str) -> tuple[str, ...]:
     if "\\" in plain or any(line and line[0] != "-" for line in later):
         syntax["line breaks"] = None
     return tuple(syntax)
+
+
+def needs_shell(syntax: Sequence[str], fix: str = SHELL_FIX) -> str:
+    """Return the warning about what `shell_syntax` has found."""
+    *others, last = (part if part[0].isalpha() else f"'{part}'" for part in syntax)
+    return f"contains {', '.join(others)}{' and ' * bool(others)}{last}, which only a shell understands: {fix}"
 
 
 def _masked(quoted: str, *, expanding: bool) -> str:
@@ -150,7 +159,7 @@ def _argument(text: str) -> str:
 
 
 def _shell_command(text: str) -> tuple[str, ...]:
-    return ("/bin/sh", "-c", _argument(text))
+    return (*SH, _argument(text))
 
 
 @functools.lru_cache(64)

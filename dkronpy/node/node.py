@@ -300,6 +300,7 @@ class Node:
                 executors=self._executors,
                 takes_questions=True,
                 fault=self._no_runner,
+                knows_later_options=True,
             )
         )
         for key, execution in list(self._executions.items()):

@@ -68,8 +68,12 @@ class Engine(Server):
         except OSError:
             return False
         if not self.call("GET", "/images/json"):
-            self.call("POST", "/images/create", _image(), fromSrc="-", repo="busybox", tag="latest")
+            self.add_image("busybox")
         return True
+
+    def add_image(self, name: str, **query: str) -> None:
+        """Import the small image. `changes` is a line as in a Dockerfile."""
+        self.call("POST", "/images/create", _image(), fromSrc="-", repo=name, tag="latest", **query)
 
     def call(
         self, method: str, path: str, body: Any = None, headers: dict[str, str] | None = None, **query: Any

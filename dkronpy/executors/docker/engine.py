@@ -149,6 +149,7 @@ _KNOWN: Final = (
     _Known(r"name .* is (already )?in use", "wait for that container or remove it, or leave out name"),
     _Known(r"network .*not found", "create the network on this node, or correct network"),
     _Known(r"unable to find (user|group)|no matching entries", "correct user"),
+    _Known(r"/bin/sh\W.*(not found|no such file)", "the image has no /bin/sh: use one that has, or remove shell", 127),
     _Known(
         r"not found|no such file or directory",
         "correct command: its first item is the program, and each argument is an item of its own",

@@ -11,6 +11,7 @@ from typing import Annotated, Any, Final, Literal, NamedTuple
 from urllib.parse import urlsplit
 
 from dkronpy.executors.contract import ExecutorOptions
+from dkronpy.model.shell import SH
 from dkronpy.plugins.options import Command, Size
 from dkronpy.tls.outgoing import default_context
 
@@ -119,6 +120,9 @@ _BIND_ONLY: Final = frozenset(("z", "Z", "U"))
 class DockerOptions(ExecutorOptions, frozen=True, kw_only=True):
     image: Annotated[str, "The image, such as alpine:3.20."]
     command: Annotated[Command, "The command and its arguments. Default: the image's."] = ()
+    shell: Annotated[
+        bool, "Runs the command by the image's /bin/sh instead of its entrypoint. Only then do pipes, > and && work."
+    ] = False
     entrypoint: Annotated[Command, "Replaces the image's entrypoint."] = ()
     env: Annotated[dict[str, str], "Environment variables."] = {}  # noqa: RUF012
     volumes: Annotated[
@@ -142,6 +146,10 @@ class DockerOptions(ExecutorOptions, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         if _known(self.image) and not _IMAGE.fullmatch(self.image):
             raise ValueError(f"image: {self.image[:80]!r} is not the name of an image: write one such as alpine:3.20")
+        if self.shell and not self.command:
+            raise ValueError("shell: has nothing to run: write command, or remove shell")
+        if self.shell and self.entrypoint:
+            raise ValueError("entrypoint: can't be combined with shell, which replaces it: begin the command with it")
         for volume in filter(_known, self.volumes):
             mount(volume)
         if 0 < self.mem_limit < _LEAST_MEMORY:
@@ -199,7 +207,7 @@ def container(options: DockerOptions, env: Mapping[str, str], labels: Mapping[st
     return {
         "Image": options.image,
         "Cmd": list(options.command) or None,
-        "Entrypoint": list(options.entrypoint) or None,
+        "Entrypoint": list(SH if options.shell else options.entrypoint) or None,
         "Env": [f"{name}={value}" for name, value in env.items()],
         "User": options.user,
         "WorkingDir": options.working_dir,

@@ -18,6 +18,7 @@ class EcsOptions(ExecutorOptions, frozen=True, kw_only=True, rename="camel"):
     cluster: Annotated[str, "The cluster's name or ARN."] = "default"
     service: Annotated[str, "The container that gets overrides and the variables. Default: the first."] = ""
     overrides: Annotated[tuple[str, ...], "Replaces the container's command: a list, or words between commas."] = ()
+    shell: Annotated[bool, "Runs overrides by the image's /bin/sh. Only then do pipes, > and && work."] = False
     env: Annotated[dict[str, str], "Environment variables."] = {}  # noqa: RUF012
     fargate: Annotated[bool, "Runs the task on Fargate. Default: where the cluster puts it."] = False
     subnet: Annotated[tuple[str, ...], "The subnets, for the network mode awsvpc."] = ()
@@ -35,6 +36,8 @@ class EcsOptions(ExecutorOptions, frozen=True, kw_only=True, rename="camel"):
             raise ValueError("taskdefName: is empty: write the name of a task definition, or a taskdefBody")
         if self.taskdef_name and self.taskdef_body:
             raise ValueError("taskdefBody: can't be combined with taskdefName: remove one of them")
+        if self.shell and not self.overrides:
+            raise ValueError("shell: has nothing to run: write overrides, or remove shell")
         if self.security_group and not self.subnet:
             raise ValueError("subnet: is empty, but securityGroup needs it: write the id of a subnet")
         if self.max_attempts < 0:

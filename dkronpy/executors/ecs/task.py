@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import re
 from typing import Final, NamedTuple
 
 from dkronpy.executors.contract import Context, Failed
 from dkronpy.executors.ecs.options import EcsOptions, Json
+from dkronpy.model.shell import SH
 
 # ---- The request.
+
+_TAKES_SCRIPT: Final = re.compile(r".*sh(?: \S+)* -[a-z]*c")
 
 
 def run_request(options: EcsOptions, context: Context, definition: Json) -> Json:
@@ -15,7 +19,7 @@ def run_request(options: EcsOptions, context: Context, definition: Json) -> Json
     container = _main_container(options, definition)
     override: Json = {"name": container["name"], "environment": _environment(options, context, container)}
     if options.overrides:
-        override["command"] = list(options.overrides)
+        override["command"] = [*_shell(container), *options.overrides] if options.shell else list(options.overrides)
     request: Json = {
         "cluster": options.cluster,
         "taskDefinition": definition["taskDefinitionArn"],
@@ -34,6 +38,12 @@ def run_request(options: EcsOptions, context: Context, definition: Json) -> Json
     if options.enable_execute_command:
         request["enableExecuteCommand"] = True
     return request
+
+
+def _shell(container: Json) -> tuple[str, ...]:
+    """Return what comes before a script. ECS can't replace an entrypoint, which may be a shell already."""
+    entrypoint: list[str] = container.get("entryPoint") or []
+    return () if _TAKES_SCRIPT.fullmatch(" ".join(entrypoint)) else SH
 
 
 def _main_container(options: EcsOptions, definition: Json) -> Json:

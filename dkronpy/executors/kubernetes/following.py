@@ -15,6 +15,7 @@ from dkronpy.executors.kubernetes import pod as pods
 from dkronpy.executors.kubernetes.cluster import MISSING, ApiError, Cluster
 from dkronpy.executors.kubernetes.options import KubernetesOptions, Object, Template
 from dkronpy.executors.kubernetes.pod import ContainerLog, End, Trouble
+from dkronpy.model.shell import SH
 
 # ---- The Job that Kubernetes gets.
 
@@ -56,7 +57,8 @@ def from_image(options: KubernetesOptions) -> Template:
     """Return the template for a job that only has an image."""
     container: dict[str, Any] = {"name": "main", "image": options.image}
     if options.command:
-        container["command"] = [_literal(word) for word in options.command]
+        words = (*SH, *options.command) if options.shell else options.command
+        container["command"] = [_literal(word) for word in words]
     limits = {"memory": str(options.mem_limit or ""), "cpu": str(options.cpus or "")}
     container["resources"] = {"limits": {name: limit for name, limit in limits.items() if limit}}
     return Template({}, {}, {"containers": [container]})

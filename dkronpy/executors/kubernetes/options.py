@@ -138,6 +138,7 @@ _NAMESPACE: Final = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 class KubernetesOptions(ExecutorOptions, frozen=True, kw_only=True):
     image: Annotated[str, "The image, such as alpine:3.20. For more than one container, write a template instead."] = ""
     command: Annotated[Command, "The command and its arguments. Default: the image's."] = ()
+    shell: Annotated[bool, "Runs the command by the image's /bin/sh. Only then do pipes, > and && work."] = False
     env: Annotated[dict[str, str], "Environment variables, also for the containers of a template."] = {}  # noqa: RUF012
     mem_limit: Annotated[Size, "The most memory that the container may use."] = 0
     cpus: Annotated[float, "How many processors it may use, such as 0.5."] = 0
@@ -156,6 +157,8 @@ class KubernetesOptions(ExecutorOptions, frozen=True, kw_only=True):
             for name in ("command", "mem_limit", "cpus"):
                 if getattr(self, name):
                     raise ValueError(f"{name}: write it into the template: it is for jobs with an image")
+        if self.shell and not self.command:
+            raise ValueError("shell: has nothing to run: write image and command, or remove shell")
         for name in ("mem_limit", "cpus"):
             if getattr(self, name) < 0:
                 raise ValueError(f"{name}: must not be negative")

@@ -8,6 +8,7 @@ import time
 from collections.abc import AsyncGenerator, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import Any
+from unittest.mock import patch
 
 import msgspec
 import pytest
@@ -331,6 +332,22 @@ async def test_an_order_has_the_secrets_that_its_job_names(caplog: pytest.LogCap
         assert not [entry for entry in entries if b"hunter" in entry.value]
     assert caplog.text.count("unencrypted") == 1
     assert "hunter" not in caplog.text
+
+
+@pytest.mark.parametrize(("executor", "option"), [("docker", "shell"), ("kubernetes", "shell"), ("ssh", "passphrase")])
+async def test_a_node_gets_no_option_that_it_would_ignore(executor: str, option: str) -> None:
+    async with leading() as bench:
+        sessions = bench.leader.sessions
+        session = sessions.attach("n1", RecordingSession)
+        order = Order("job", 1, 1, "n1", executor, {option: "true"})
+        sessions.receive(session, Inventory("spool", (), takes_secrets=True))
+        with patch.object(type(sessions._inbox), "reject") as reject:
+            sessions.send_orders([Dispatch(order, "spool")], sessions.current())
+        assert reject.call_args[0][0] == Rejected(order.key, f"node n1 doesn't know the option {option}: upgrade it")
+        assert session.orders() == []
+        sessions.receive(session, Inventory("spool", (), knows_later_options=True))
+        sessions.send_orders([Dispatch(order, "spool")], sessions.current())
+        assert session.orders() == [order]
 
 
 @pytest.mark.parametrize(("takes_secrets", "reason"), [(True, "there is no secret 'db'"), (False, "upgrade it")])

@@ -48,6 +48,20 @@ async def test_output_of_both_streams_is_live_and_the_exit_code_is_the_container
     assert sorted(running.output.splitlines()) == [b"\0\0\0", b"err", b"out"]
 
 
+async def test_a_shell_runs_the_command_instead_of_the_images_entrypoint(engine, run, tmp_path):
+    engine.add_image("echoes", changes='ENTRYPOINT ["echo"]')
+    config = {"image": "echoes", "command": "echo $A > /out/a && cat /out/a | wc -c", "volumes": f"{tmp_path}:/out"}
+    assert await run({"A": "one"}, **config) == (0, f"{config['command']}\n")
+    assert await run({"A": "one"}, **config, shell="true") == (0, "4\n")
+    assert (tmp_path / "a").read_text() == "one\n"
+
+
+async def test_an_image_without_a_shell(run, tmp_path):
+    code, text = await run(command="true && true", shell="true", volumes=f"{tmp_path}:/bin")
+    assert code == 127
+    assert text.endswith("the image has no /bin/sh: use one that has, or remove shell")
+
+
 async def test_a_terminal(run):
     assert await run(command=shell("tty >&2; echo done"), tty="true") == (0, "/dev/pts/0\r\ndone\r\n")
 

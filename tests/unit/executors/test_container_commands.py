@@ -1,0 +1,101 @@
+"""Commands of containers that need a shell."""
+
+from __future__ import annotations
+
+import pytest
+
+from dkronpy.api.definitions import checked_job, warnings_of
+from dkronpy.executors import Context, found
+from dkronpy.executors.docker.options import container
+from dkronpy.executors.ecs.task import run_request
+from dkronpy.executors.kubernetes.following import from_image
+from dkronpy.model.fields import SpecError
+from dkronpy.model.member import Member
+
+found.installed()
+LEAST = {"docker": {"image": "alpine"}, "kubernetes": {"image": "alpine"}, "ecs": {"taskdefName": "report"}}
+COMMAND = {"docker": "command", "kubernetes": "command", "ecs": "overrides"}
+
+
+def job(executor, command, checks=(), **options):
+    config = {**LEAST[executor], COMMAND[executor]: command, **options}
+    data = {"name": "a", "schedule": "@daily", "executor": executor, "executor_config": config}
+    return checked_job(data, now=0, **dict(checks))
+
+
+def argv(executor, command, entrypoint=(), **options):
+    """Return the words that the executor asks for."""
+    read, _ = found.read(executor, found.find(executor), job(executor, command, **options).executor_config)
+    if executor == "docker":
+        asked = container(read, {}, {})
+        return [*asked["Entrypoint"], *asked["Cmd"]]
+    if executor == "kubernetes":
+        return [word.replace("$$", "$") for word in from_image(read).pod["containers"][0]["command"]]
+    definition = {"taskDefinitionArn": "arn", "containerDefinitions": [{"name": "main", "entryPoint": [*entrypoint]}]}
+    return run_request(read, Context("a", "1", "n", {}), definition)["overrides"]["containerOverrides"][0]["command"]
+
+
+@pytest.mark.parametrize("executor", LEAST)
+@pytest.mark.parametrize(
+    ("command", "syntax"),
+    [
+        ("echo a > /out/a && cat /out/a | wc", "'>', '&&' and '|'"),
+        ("echo $HOME", "'$'"),
+        ("echo, a > /out/a", "'>'"),
+        (["echo", "a", "&&", "date", ">/out/a"], "'&&' and '>'"),
+        (["report && mail"], "'&&'"),
+        ("sh -c 'report && mail'", ""),
+        ("sh, -c, report && mail", ""),
+        (["sh", "-c", "report && mail"], ""),
+        (["grep", "a|b", "$HOME", "*", ">=1"], ""),
+        (["find", "-exec", "rm", "{}", ";"], ""),
+    ],
+)
+def test_warns_of_what_needs_a_shell(executor, command, syntax):
+    warnings = warnings_of(job(executor, command))
+    assert [field for field, _ in warnings] == [f"executor_config.{COMMAND[executor]}"] * bool(syntax)
+    for _, message in warnings:
+        assert message.startswith(f"contains {syntax}, which only a shell understands: ")
+        assert "set executor_config.shell to true" in message
+
+
+@pytest.mark.parametrize("executor", LEAST)
+@pytest.mark.parametrize("script", ["echo a, b > /out/a && echo $(date)", "[ -f a ] || exit 1", "date # it's\nid"])
+def test_a_shell_gets_the_text_as_it_is(executor, script):
+    assert argv(executor, script, shell=True) == argv(executor, [script], shell=True) == ["/bin/sh", "-c", script]
+    assert warnings_of(job(executor, script, shell=True)) == []
+
+
+@pytest.mark.parametrize("executor", LEAST)
+def test_a_list_has_the_words_themselves_for_a_shell_too(executor):
+    words = ["echo", "a b", "&&", "date"]
+    assert argv(executor, words, shell=True)[2] == "echo 'a b' '&&' date"
+    ((_, message),) = warnings_of(job(executor, words, shell=True))
+    assert "write the command as one text" in message
+
+
+def test_a_task_whose_entrypoint_is_a_shell_gets_no_second_one():
+    assert argv("ecs", "a && b", ["bash", "-lc"], shell=True) == ["a && b"]
+    assert argv("ecs", "a && b", ["tini", "--"], shell=True) == ["/bin/sh", "-c", "a && b"]
+
+
+def test_an_entrypoint_has_no_shell():
+    ((field, message),) = warnings_of(job("docker", "", entrypoint="prepare && report"))
+    assert field == "executor_config.entrypoint"
+    assert "write it as command" in message
+    with pytest.raises(SpecError, match="entrypoint: can't be combined with shell"):
+        job("docker", "a && b", entrypoint="sh -c", shell=True)
+
+
+@pytest.mark.parametrize("executor", LEAST)
+def test_a_shell_needs_a_command(executor):
+    with pytest.raises(SpecError, match=f"shell: .* {COMMAND[executor]}"):
+        job(executor, "", shell=True)
+
+
+def test_a_server_that_would_ignore_the_option_keeps_it_out():
+    checks = {"members": lambda: [Member("s1", "127.0.0.2", 1, {"dkron_server": "true", "dkron_version": "0.2.0"})]}
+    with pytest.raises(SpecError, match=r"executor_config\.shell: .* upgrade s1 first"):
+        job("docker", "a && b", checks, shell=True)
+    assert job("docker", "a", checks, shell=False)
+    assert job("docker", "b", {**checks, "old": job("docker", "a", shell=True)}, shell=True)
