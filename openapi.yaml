@@ -5307,7 +5307,8 @@ components:
           items: {type: string, maxLength: 1000, minLength: 1}
           maxItems: 100
           nullable: true
-          description: Names of jobs, such as `team-a-*`. The role also covers secrets with these names.
+          description: Names of jobs, such as `team-a-*`. Secrets, channels and concurrency groups with these names belong to the role's
+            team, too.
         owners:
           type: array
           items: {type: string, maxLength: 1000, minLength: 1}
@@ -5339,7 +5340,20 @@ components:
           additionalProperties: {type: string, maxLength: 1000}
           maxProperties: 100
           nullable: true
-          description: Tags that the jobs of an editor must have, so that they only run on certain nodes.
+          description: Tags that the jobs of an editor must have, so that they only run on certain nodes. A role for some jobs only shows
+            these nodes, and the servers.
+        channels:
+          type: array
+          items: {type: string, maxLength: 1000, minLength: 1}
+          maxItems: 100
+          nullable: true
+          description: The channels that its jobs may notify; none means those of its team, and those that belong to no team.
+        concurrency_groups:
+          type: array
+          items: {type: string, maxLength: 1000, minLength: 1}
+          maxItems: 100
+          nullable: true
+          description: The concurrency groups that its jobs may name; none means the same as for `channels`.
         groups:
           type: array
           items: {type: string, maxLength: 1000, minLength: 1}
@@ -5349,7 +5363,8 @@ components:
     Role:
       type: object
       description: What the holders of a role may do, and with which jobs.
-      required: [name, level, description, jobs, owners, metadata, output, executors, users, tags, groups, built_in, updated_at, updated_by]
+      required: [name, level, description, jobs, owners, metadata, output, executors, users, tags, channels, concurrency_groups, groups,
+        built_in, updated_at, updated_by]
       properties:
         name: {type: string}
         level:
@@ -5375,6 +5390,12 @@ components:
         tags:
           type: object
           additionalProperties: {type: string}
+        channels:
+          type: array
+          items: {type: string}
+        concurrency_groups:
+          type: array
+          items: {type: string}
         groups:
           type: array
           items: {type: string}
@@ -7153,7 +7174,7 @@ components:
         type:
           type: string
           enum: [mail, slack, teams, mattermost, discord, ntfy, pagerduty, opsgenie, alertmanager, webhook, apprise, notifier]
-        target: {type: string}
+        target: {type: string, description: Empty if your roles don't show the channel.}
         fault: {type: string, description: Why the channel can't be used; else empty.}
     Recipients:
       type: object

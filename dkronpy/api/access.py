@@ -18,7 +18,7 @@ from dkronpy.model.access import EVERYTHING, Access, Need, Refusal, env_refusals
 from dkronpy.model.credentials import Via
 from dkronpy.model.fields import SpecError
 from dkronpy.model.job import Edit, Job
-from dkronpy.model.silence import Silence, is_named
+from dkronpy.model.silence import is_named
 from dkronpy.web.routes import is_dashboard
 
 # ---- What a request may do: the caller's roles, and what each route needs.
@@ -109,13 +109,13 @@ def check_access(request: web.Request, need: Need, mirror: Mirror) -> None:
 def writable(request: web.Request, old: Job | None, new: Job) -> Job:
     """Return the new version of a job if the caller's roles allow it. `old` is None for a new job. Raises Problem
     403."""
-    _refuse(refusals(caller(request).access, old, new))
+    refuse(refusals(caller(request).access, old, new))
     return new
 
 
 def check_environment(request: web.Request, job: Job, env: Mapping[str, str]) -> None:
     """Raise Problem 403 if the caller may not give these variables to a run of the job."""
-    _refuse(env_refusals(caller(request).access, job, env))
+    refuse(env_refusals(caller(request).access, job, env))
 
 
 def check_silence(request: web.Request, mirror: Mirror, jobs: Iterable[str]) -> None:
@@ -135,7 +135,8 @@ def _covers(access: Access, need: Need, pattern: str) -> bool:
     return any(not role.jobs or is_named(pattern, role.jobs) for role in roles)
 
 
-def _refuse(errors: Sequence[Refusal]) -> None:
+def refuse(errors: Sequence[Refusal]) -> None:
+    """Raise Problem 403 if there are any."""
     if errors:
         raise Problem(403, str(SpecError([*errors])), errors, headers=_INSUFFICIENT)
 
@@ -205,10 +206,6 @@ class Visibility:
             covered = _covers(self.access, Need.VIEW, pattern)
             self._patterns[pattern] = covered or any(is_named(name, (pattern,)) for name in self.jobs)
         return self._patterns[pattern]
-
-    def sees_silence(self, silence: Silence) -> bool:
-        """Whether a silence concerns a job that the caller may see. One that names no jobs concerns all."""
-        return not silence.jobs or any(map(self.sees_any, silence.jobs))
 
     def hides_output(self, jobs: Iterable[str]) -> frozenset[str]:
         """Return those of these jobs whose output the caller may not see."""

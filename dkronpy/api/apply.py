@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence, Set
+from collections.abc import Callable, Container, Mapping, Sequence, Set
 from dataclasses import dataclass
 from functools import partial
 from operator import attrgetter
@@ -24,7 +24,7 @@ from dkronpy.api.schedules import FireShape, next_fires
 from dkronpy.api.shapes import JOB_FIELDS
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.catalog.writing import EditConflict, JobError, Owned
-from dkronpy.model.access import Access, Need, refusals
+from dkronpy.model.access import Need
 from dkronpy.model.calendar import Calendar, CalendarRecord, CalendarRevision
 from dkronpy.model.document import differences
 from dkronpy.model.fields import SpecError, validated
@@ -113,11 +113,11 @@ class ApplyRoutes:
         secrets = self._context.usable_secrets(request, need)
         visibility = self._context.visibility(request)
         calendars = self._context.calendars.keys() | wanted.calendars.keys()
-        channels = self._mirror.channels.keys() | {*wanted.channels}
+        channels = self._context.surroundings_of(visibility).possible_channels(
+            {*self._mirror.channels, *wanted.channels}
+        )
         checked, parts = await checked_jobs(self._context, visibility, wanted.jobs, calendars, channels, secrets)
-        plans = {
-            name: self._plan(*each, visibility.access) async for name, each in unhurried(checked.items(), _AT_ONCE)
-        }
+        plans = {name: self._plan(*each, visibility) async for name, each in unhurried(checked.items(), _AT_ONCE)}
         exclusions = await with_calendars(self._context, wanted.calendars) if wanted.dry_run else None
         response = web.StreamResponse(headers={"Content-Type": "application/json; charset=utf-8"})
         await response.prepare(request)
@@ -133,13 +133,15 @@ class ApplyRoutes:
         await response.write(b"]" if parts else b"[]")
         return response
 
-    def _plan(self, job: Job, current: Versioned[Job] | None, warnings: list[FieldError], access: Access) -> _Plan:
+    def _plan(
+        self, job: Job, current: Versioned[Job] | None, warnings: list[FieldError], visibility: Visibility
+    ) -> _Plan:
         """Return what to do with a job. `current` is the stored job, if the caller may see it. A caller who may write
         no jobs at all learns what the change would do for somebody who may."""
         action, why = _action(job, current)
         stored = self._mirror.jobs.get(job.name)
-        if action != "unchanged" and access.allows(Need.EDIT):
-            errors = refusals(access, None if stored is None else stored.value, job)
+        if action != "unchanged" and visibility.access.allows(Need.EDIT):
+            errors = self._context.surroundings_of(visibility).refusals(None if stored is None else stored.value, job)
             if errors:
                 action, why = "refused", str(SpecError([*errors]))
         return _Plan(job, current, warnings, action, why)
@@ -198,7 +200,7 @@ async def checked_jobs(
     visibility: Visibility,
     given: Sequence[object],
     calendars: Set[str],
-    channels: Set[str] | None = None,
+    channels: Container[str] | None = None,
     secrets: Set[str] | None = None,
 ) -> tuple[dict[str, RequestedJob], list[list[str]]]:
     """Return the `jobs` of a request by name, and the names in the order of `batches`. The jobs may only name these

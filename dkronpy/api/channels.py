@@ -123,7 +123,8 @@ class ChannelRoutes:
 
     @needs(Need.SIGN_IN)
     async def all(self, request: web.Request) -> web.Response:
-        records = {name: stored.value for name, stored in sorted(self._mirror.channels.items())}
+        sees = self._context.surroundings(request).sees_channel
+        records = {name: stored.value for name, stored in sorted(self._mirror.channels.items()) if sees(name)}
         return answer(request, await self._shapes(request, records))
 
     @needs(Need.SIGN_IN)
@@ -167,7 +168,7 @@ class ChannelRoutes:
     def _held(self, request: web.Request) -> tuple[str, ChannelRecord]:
         name = request.match_info["channel"]
         stored = self._mirror.channels.get(name)
-        if stored is None:
+        if stored is None or not self._context.surroundings(request).sees_channel(name):
             raise answers.Problem(404, f"there is no channel {name[:80]!r}")
         return name, stored.value
 
@@ -185,6 +186,7 @@ class ChannelRoutes:
         """Return a channel as users write it, without its secrets, so that writing it back changes nothing."""
         channel = record.channel
         if not visibility.unlimited:
+            channel = self._context.surroundings_of(visibility).seen_channel(channel)
             channel = msgspec.structs.replace(channel, rules=_rules_for(visibility, channel.rules))
         return {
             "name": name,

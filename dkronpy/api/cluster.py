@@ -117,7 +117,7 @@ class ClusterRoutes:
     @needs(Need.SIGN_IN)
     async def index(self, request: web.Request) -> web.Response:
         settings = self._services.settings()
-        members = self._cluster.members()
+        members = self._context.surroundings(request).members
         tags = dict[str, str]()
         for member in members:
             if member.name == settings.node_name:
@@ -182,7 +182,7 @@ class ClusterRoutes:
 
     @needs(Need.SIGN_IN)
     async def members(self, request: web.Request) -> web.Response:
-        shapes = [self._shape(member) for member in self._cluster.members()]
+        shapes = [self._shape(member) for member in self._context.surroundings(request).members]
         return answer(request, shapes, headers={"X-Total-Count": str(len(shapes))})
 
     @needs(Need.SIGN_IN)
@@ -191,20 +191,20 @@ class ClusterRoutes:
 
     @needs(Need.ADMIN)
     async def drain(self, request: web.Request) -> web.Response:
-        member = self._context.member(request.match_info["node"])
+        member = self._context.member(request)
         await self._services.catalog.controls.drain(member.name, by=by(request))
         return answer(request, self._shape(member))
 
     @needs(Need.ADMIN)
     async def undrain(self, request: web.Request) -> web.Response:
-        member = self._context.member(request.match_info["node"])
+        member = self._context.member(request)
         await self._services.catalog.controls.undrain(member.name, by=by(request))
         return answer(request, self._shape(member))
 
     @needs(Need.ADMIN)
     async def dismiss(self, request: web.Request) -> web.Response:
         """Make any node leave the cluster, also one that has no API."""
-        member = self._context.member(request.match_info["node"])
+        member = self._context.member(request)
         own = member.name == self._services.settings().node_name
         if not (own or (member.alive and "rpc_addr" in member.tags)):
             raise Problem(409, f"{member.name} is not a running node: if it is gone, use dkron cluster remove")

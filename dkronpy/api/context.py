@@ -13,6 +13,7 @@ from dkronpy.api.answers import Problem, no_job
 from dkronpy.api.execution_reader import ExecutionReader
 from dkronpy.api.job_json import JobJson
 from dkronpy.api.streams import Streams
+from dkronpy.api.surroundings import Surroundings
 from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.config import Settings
@@ -134,6 +135,13 @@ class Context:
         """Return what the request's caller may see."""
         return self.visibilities.of(request)
 
+    def surroundings(self, request: web.Request) -> Surroundings:
+        """Return the channels, groups and nodes that the request's caller may see."""
+        return self.surroundings_of(self.visibility(request))
+
+    def surroundings_of(self, visibility: Visibility) -> Surroundings:
+        return Surroundings(visibility, self.services.mirror, self.services.cluster.members)
+
     def usable_secrets(self, request: web.Request, need: Need = Need.EDIT) -> frozenset[str]:
         """Return the names of the secrets that the caller may change, and use in jobs. With `Need.VIEW`, those that it
         could use as an editor."""
@@ -160,9 +168,10 @@ class Context:
         """Return the JSON of a job as the request's caller may see it."""
         return self.job_json.body(job, self.visibility(request).hidden_relatives(job.value.name))
 
-    def member(self, name: str) -> Member:
-        """Return the node of that name. Raises Problem 404."""
-        for member in self.services.cluster.members():
+    def member(self, request: web.Request) -> Member:
+        """Return the node that the request's path names. Raises Problem 404."""
+        name = request.match_info["node"]
+        for member in self.surroundings(request).members:
             if member.name == name:
                 return member
         raise Problem(404, f"there is no node {name[:200]!r}: GET /v1/nodes lists them")

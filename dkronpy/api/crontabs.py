@@ -17,7 +17,7 @@ from dkronpy.api.definitions import checked_job, warnings_of
 from dkronpy.api.job_json import unhurried
 from dkronpy.api.requests import json_object
 from dkronpy.api.schedules import FireShape, description, next_fires
-from dkronpy.model.access import Need, refusals
+from dkronpy.model.access import Need
 from dkronpy.model.fields import SpecError, validated
 from dkronpy.model.pasted import PastedCrontab, PastedLine
 from dkronpy.model.unknown_fields import unknown_fields
@@ -104,7 +104,7 @@ class CrontabRoutes:
             job = checked_job(line.job, now=now, secrets=secrets)
         except SpecError as error:
             return msgspec.structs.replace(shape, errors=[FieldError(*each) for each in error.errors])
-        errors = [*refusals(visibility.access, None, job)]
+        errors = [*self._context.surroundings_of(visibility).refusals(None, job)]
         if shared or job.name in visibility.jobs:
             errors.append(("name", f"is that of {'another line' if shared else 'an existing job'}: choose another one"))
         return msgspec.structs.replace(

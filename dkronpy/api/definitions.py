@@ -211,14 +211,12 @@ def reference_errors(
     for index, name in enumerate(job.calendars):
         if calendars is not None and name not in calendars:
             yield f"calendars.{index}", f"there is no calendar {name!r}: PUT /v1/calendars/{name} creates it"
-    escalation = job.notify.escalate
-    for field, names in (("notify.to", job.notify.to), ("notify.escalate.to", escalation and escalation.to)):
-        for index, name in enumerate(names or ()):
-            if name == OWNER:
-                if not job.owner_email:
-                    yield f"{field}.{index}", f"{OWNER!r} stands for owner_email, which is empty: set it"
-            elif channels is not None and name not in channels:
-                yield f"{field}.{index}", no_channel(name)
+    for field, name in job.notify.named:
+        if name == OWNER:
+            if not job.owner_email:
+                yield field, f"{OWNER!r} stands for owner_email, which is empty: set it"
+        elif channels is not None and name not in channels:
+            yield field, no_channel(name)
 
 
 def name_in(data: object) -> str | None:

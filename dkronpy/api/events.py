@@ -16,14 +16,13 @@ from dkronpy.api.access import Visibility, needs
 from dkronpy.api.activity import act_shape, sees_act, sees_values
 from dkronpy.api.answers import encode, invalid
 from dkronpy.api.context import Context
-from dkronpy.api.job_json import JobJson
 from dkronpy.api.notifications import seen_part
 from dkronpy.api.overview import OverviewShape
 from dkronpy.api.shapes import execution_shape, triggered, without_output
 from dkronpy.api.streams import Stream, sent_event
 from dkronpy.catalog.chains import jobs_below
 from dkronpy.catalog.job_names import is_of_deleted_job, job_name
-from dkronpy.catalog.mirror import Change, Mirror
+from dkronpy.catalog.mirror import Change
 from dkronpy.history.contract import HistoryError
 from dkronpy.model.access import Need
 
@@ -66,9 +65,10 @@ class Version(NamedTuple):
 class EventJson:
     """Writes events. Readers with the same version of a change get the same JSON."""
 
-    def __init__(self, mirror: Mirror, job_json: JobJson) -> None:
-        self._mirror = mirror
-        self._job_json = job_json
+    def __init__(self, context: Context) -> None:
+        self._mirror = context.services.mirror
+        self._job_json = context.job_json
+        self._surroundings = context.surroundings_of
 
     def version(self, change: Change, visibility: Visibility) -> Version | None:
         """Return what somebody may know of a change; None if nothing."""
@@ -91,7 +91,13 @@ class EventJson:
             case "notifications":
                 seen = seen_part(new or old, visibility) is not None
             case "silences":
-                seen = visibility.sees_silence(new or old)
+                seen = self._surroundings(visibility).sees_silence(new or old)
+            case "channels":
+                seen = self._surroundings(visibility).sees_channel(name)
+            case "groups":
+                seen = self._surroundings(visibility).sees_group(unquote(name))
+            case "drains":
+                seen = self._surroundings(visibility).sees_node(unquote(name))
             case "activity":
                 version = Version(_change(old, new), values=sees_values(visibility, new or old))
                 return version if sees_act(visibility, new or old) else None
@@ -178,7 +184,7 @@ class Events:
     def __init__(self, context: Context, overview: Callable[[Visibility], Awaitable[OverviewShape]]) -> None:
         self._context = context
         self._mirror = context.services.mirror
-        self._json = EventJson(self._mirror, context.job_json)
+        self._json = EventJson(context)
         self._overview = overview
         self._readers: dict[Stream, Choice] = {}
         self._sending: asyncio.Task[None] | None = None

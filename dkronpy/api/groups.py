@@ -109,9 +109,9 @@ class GroupRoutes:
         return answer(request, shape)
 
     def _names(self, visibility: Visibility) -> set[str]:
-        """Return the names of the groups that are defined, or that a visible job names."""
-        named = (name for stored in visibility.jobs.values() for name in stored.value.concurrency_groups)
-        return {*self._mirror.concurrency_groups, *named}
+        """Return the names of the groups that are defined for the caller's use, or that a visible job names."""
+        surroundings = self._context.surroundings_of(visibility)
+        return {*filter(surroundings.sees_group, self._mirror.concurrency_groups), *surroundings.named_groups}
 
     def _users(self) -> tuple[dict[str, dict[tuple[str, int], Execution]], dict[str, dict[tuple[str, int], Execution]]]:
         """Return the runs that hold places and those that wait for one, by concurrency group."""

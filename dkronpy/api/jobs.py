@@ -11,7 +11,7 @@ from urllib.parse import quote
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.access import by, check_environment, needs, writable
+from dkronpy.api.access import by, check_environment, needs, refuse, writable
 from dkronpy.api.answers import FieldError, answer_bytes, encode, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.definitions import checked_job, merged, name_in, names_shadow, warnings_of
@@ -124,7 +124,7 @@ class JobRoutes:
 
         def change(old: Job) -> Job:
             job, amended[:] = self._checked(request, merged(old, data), old)
-            return writable(request, old, job)
+            return self._writable(request, old, job)
 
         written = await self._jobs.change(name, change, by=by(request), expect=expect, take=present(request, "take"))
         return self._written(request, written, status=200, warnings=_warnings(written, data, notes + amended))
@@ -190,7 +190,7 @@ class JobRoutes:
         expect = expected_revision(request, 0 if stored is None else stored.revision)
         old = None if stored is None else stored.value
         job, amended = self._checked(request, data, old)
-        job = writable(request, old, job)
+        job = self._writable(request, old, job)
         run = "?" in request.raw_path and present(request, "runoncreate")
         if run:
             given(job.parameters, {}, {})
@@ -202,10 +202,15 @@ class JobRoutes:
             run=run,
             take=take,
             keep_shadow=not names_shadow(data),
-            check=lambda current: current is old or writable(request, current, job),
+            check=lambda current: current is old or self._writable(request, current, job),
         )
         warnings = _warnings(written, data, notes + amended)
         return self._written(request, written, status=201 if written.created else status, warnings=warnings)
+
+    def _writable(self, request: web.Request, old: Job | None, new: Job) -> Job:
+        """Like `writable`, for a version that may name other channels and groups."""
+        refuse(self._context.surroundings(request).refusals(old, new))
+        return new
 
     def _checked(self, request: web.Request, data: dict[str, Any], old: Job | None) -> tuple[Job, Notes]:
         """Return the job, and what was ignored or changed because Dkron takes it. Programs for Dkron send no
@@ -215,7 +220,7 @@ class JobRoutes:
             now=self._now(),
             old=old,
             calendars=self._context.calendars,
-            channels=self._mirror.channels,
+            channels=self._context.surroundings(request).possible_channels(self._mirror.channels),
             secrets=self._context.usable_secrets(request),
             parents=lambda job: parent_errors(self._mirror, job, self._context.visibility(request).sees_parent),
             members=self._context.services.cluster.members,

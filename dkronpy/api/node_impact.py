@@ -18,7 +18,7 @@ from dkronpy.api.shapes import Timestamp, time_or_null
 from dkronpy.model.access import Need
 from dkronpy.model.execution import Trigger
 from dkronpy.model.job import Job
-from dkronpy.model.member import MemberStatus
+from dkronpy.model.member import Member, MemberStatus
 from dkronpy.model.units import SECOND
 from dkronpy.planning.fires import ON_TIME, readable_schedule
 from dkronpy.planning.missing_nodes import longest_wait
@@ -63,7 +63,7 @@ class NodeImpactRoutes:
     async def get(self, request: web.Request) -> web.Response:
         """The answer is the same whether the node is in service, drained or down."""
         limit = integer(request, "limit", 100, least=1, most=MAX_LISTED)
-        fleet = self._fleet_without(request.match_info["node"])
+        fleet = self._fleet_without(self._context.member(request))
         lacking = defaultdict[Effect, list[tuple[int, str, Job]]](list)
         async for stored in unhurried(self._context.jobs(request)):
             job = stored.value
@@ -76,9 +76,9 @@ class NodeImpactRoutes:
 
         return answer(request, NodeImpactShape(*first(Effect.NO_NODE), *first(Effect.FEWER_NODES)))
 
-    def _fleet_without(self, name: str) -> Fleet:
-        """Return a fleet in which the node is usually in service, but away for good. Raises Problem 404."""
-        node = msgspec.structs.replace(self._context.member(name), status=MemberStatus.ALIVE)
+    def _fleet_without(self, absent: Member) -> Fleet:
+        """Return a fleet in which the node is usually in service, but away for good."""
+        name, node = absent.name, absent.with_status(MemberStatus.ALIVE)
         members = [node, *(member for member in self._services.cluster.members() if member.name != name)]
         return Fleet(members, self._services.mirror.drains.keys() - {name}, [Absence(frozenset({name}), 0, END)])
 

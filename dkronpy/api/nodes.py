@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
@@ -71,7 +72,7 @@ class NodeRoutes:
     async def all(self, request: web.Request) -> web.Response:
         """Return all nodes, sorted by name. With `?tags[role]=web`, return only those that a job with these tags could
         use now."""
-        members = sorted(self._cluster.members(), key=lambda member: member.name)
+        members = sorted(self._context.surroundings(request).members, key=lambda member: member.name)
         if wanted := tags(request):
             picked = set(matching(wanted, self._open(members)))
             members = [member for member in members if member.name in picked]
@@ -81,7 +82,7 @@ class NodeRoutes:
     async def get(self, request: web.Request) -> web.Response:
         """Return a node, and the jobs that can run on it."""
         limit = integer(request, "limit", 100, least=1, most=MAX_NAMES)
-        members = [self._context.member(request.match_info["node"])]
+        members = [self._context.member(request)]
         there = self._open(members)
         fitting = [
             stored.value.name
@@ -165,7 +166,7 @@ def plugin_shape(plugin: Description) -> NotifierShape:
 
 class ExecutorRoutes:
     def __init__(self, context: Context) -> None:
-        self._cluster = context.services.cluster
+        self._context = context
 
     def routes(self) -> list[web.RouteDef]:
         return [
@@ -175,7 +176,8 @@ class ExecutorRoutes:
 
     @needs(Need.SIGN_IN)
     async def all(self, request: web.Request) -> web.Response:
-        return answer(request, [self._shape(description) for _, description in sorted(known().items())])
+        members = self._context.surroundings(request).members
+        return answer(request, [self._shape(description, members) for _, description in sorted(known().items())])
 
     @needs(Need.SIGN_IN)
     async def get(self, request: web.Request) -> web.Response:
@@ -184,10 +186,10 @@ class ExecutorRoutes:
         if description is None:
             meant = suggestion(name[:80], known())
             raise Problem(404, f"there is no executor {name[:80]!r}{meant}: GET /v1/executors lists them")
-        return answer(request, self._shape(description))
+        return answer(request, self._shape(description, self._context.surroundings(request).members))
 
-    def _shape(self, executor: Description) -> ExecutorShape:
-        nodes = [node.name for node in self._cluster.members() if node.alive and node.can_run(executor.name)]
+    def _shape(self, executor: Description, members: Sequence[Member]) -> ExecutorShape:
+        nodes = [node.name for node in members if node.alive and node.can_run(executor.name)]
         return ExecutorShape(**asdict(plugin_shape(executor)), nodes=sorted(nodes))
 
 

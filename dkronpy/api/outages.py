@@ -95,6 +95,7 @@ class Outages:
             urgent = jobs[name].value.notify.level is Urgency.URGENT
             blocks = sum(map(visibility.sees, blocked.get(name, ())))
             broken.append(_Broken(name, outage, silences.of(name, state), state.flaps, urgent, blocks))
+        surroundings = self._context.surroundings_of(visibility)
         return len(broken), [
             OutageShape(
                 job=name,
@@ -103,7 +104,7 @@ class Outages:
                 count=outage.count,
                 node=outage.node,
                 detail=outage.detail,
-                silence=silence_shape(id, stored_silences[id].value, visibility, now) if id else None,
+                silence=silence_shape(id, stored_silences[id].value, surroundings, now) if id else None,
                 flapping=flapping,
                 urgent=urgent,
                 blocks=blocks,

@@ -244,7 +244,8 @@ class OverviewRoutes:
         now = self._services.now()
         cluster, mirror = self._services.cluster, self._mirror
         settings = self._services.settings()
-        members = cluster.members()
+        surroundings = self._context.surroundings_of(visibility)
+        members = surroundings.members
         in_flight = [run for run in mirror.in_flight() if visibility.sees(run.job)]
         running = sorted(in_flight, key=lambda run: (run.started or run.decided, run.job))
         day = last_day.minutes(1440)
@@ -252,7 +253,9 @@ class OverviewRoutes:
         alarms = [
             AlarmShape(name, _text(alarm, visibility), rfc3339(alarm.since), alarm.by, node_of_alarm(name))
             for name, alarm in mirror.open_alarms.items()
+            if surroundings.may_read(f"{name} {_text(alarm, visibility)}")
         ]
+        warnings = filter(surroundings.may_read, self._services.warnings())
         return OverviewShape(
             complete=complete,
             node=settings.node_name,
@@ -262,8 +265,8 @@ class OverviewRoutes:
             backend=str(settings.backend),
             store="ok" if mirror.healthy else "unavailable",
             history="ok" if self._history_check.answers else "unavailable",
-            issues=[*self._services.faults()],
-            warnings=[warning for warning in self._services.warnings() if not _repeats(warning, alarms)],
+            issues=[*filter(surroundings.may_read, self._services.faults())],
+            warnings=[warning for warning in warnings if not _repeats(warning, alarms)],
             alarms=alarms,
             lag=round(next_fires.lag(now) / SECOND, 1),
             pause=pause_shape(mirror.shown_pause, standby=mirror.dormant),

@@ -57,6 +57,7 @@ class RecipientShape(msgspec.Struct, frozen=True):
     """The name of a channel, or `owner`."""
     type: Annotated[str, one_of(*KINDS)]
     target: str
+    """Empty if your roles don't show the channel."""
     fault: str
     """Why the channel can't be used; else empty."""
 
@@ -95,7 +96,7 @@ class RecipientRoutes:
     @needs(Need.VIEW)
     async def of_job(self, request: web.Request) -> web.Response:
         job = self._context.job(request.match_info["job"]).value
-        return answer(request, self._shape(job, self._channels()))
+        return answer(request, self._shape(job, self._channels(request)))
 
     @needs(Need.VIEW)
     async def of_jobs(self, request: web.Request) -> web.Response:
@@ -104,7 +105,7 @@ class RecipientRoutes:
         if len(names) > MAX_JOBS:
             raise invalid(("job", f"at most {MAX_JOBS} jobs are allowed in one request"))
         jobs = {name: find_job(self._services.mirror, name) for name in names}
-        channels, visibility = self._channels(), self._context.visibility(request)
+        channels, visibility = self._channels(request), self._context.visibility(request)
         return answer(
             request,
             {
@@ -120,16 +121,30 @@ class RecipientRoutes:
         body = await json_object(request)
         draft = {field: body[field] for field in _FIELDS if field in body}
         job = validated(Job, {**draft, "name": "preview"})
-        return answer(request, self._shape(replace(job, name=name_in(body) or ""), self._channels()))
+        job = replace(job, name=name_in(body) or "")
+        return answer(request, self._shape(job, self._channels(request, draft=job)))
 
-    def _channels(self) -> _Channels:
-        records = sorted((name, stored.value) for name, stored in self._services.mirror.channels.items())
-        return _Channels(
-            {name: record.channel for name, record in records},
-            {name: self._recipient(name, record) for name, record in records},
-        )
+    def _channels(self, request: web.Request, draft: Job | None = None) -> _Channels:
+        """Of a hidden channel, the caller only learns that it hears of their job. So a `draft` only reaches one that is
+        a default channel, or that hears of the stored job."""
+        visibility = self._context.visibility(request)
+        surroundings = self._context.surroundings_of(visibility)
+        records = dict(sorted((name, stored.value) for name, stored in self._services.mirror.channels.items()))
+        channels = {name: surroundings.seen_channel(record.channel) for name, record in records.items()}
+        if draft is not None:
+            stored = visibility.jobs.get(draft.name)
+            told = () if stored is None else recipients(stored.value, channels)
+            channels = {
+                name: channel
+                for name, channel in channels.items()
+                if surroundings.sees_channel(name) or channel.default or name in told
+            }
+        shapes = {name: self._recipient(name, records[name], seen=surroundings.sees_channel(name)) for name in channels}
+        return _Channels(channels, shapes)
 
-    def _recipient(self, name: str, record: ChannelRecord) -> RecipientShape:
+    def _recipient(self, name: str, record: ChannelRecord, *, seen: bool) -> RecipientShape:
+        if not seen:
+            return RecipientShape(name, record.channel.kind, "", "")
         fault = channel_fault(name, record, self._services.catalog.channels, self._services.settings())
         return RecipientShape(name, record.channel.kind, record.channel.target, fault)
 

@@ -13,6 +13,7 @@ from dkronpy.api.context import Context
 from dkronpy.api.idempotency import gone, once
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import Timestamp, time_or_null
+from dkronpy.api.surroundings import Surroundings
 from dkronpy.catalog.job_names import job_name
 from dkronpy.model.access import Need
 from dkronpy.model.fields import SpecError, validated
@@ -59,13 +60,13 @@ class SilenceShape(msgspec.Struct, frozen=True):
     next_window_at: Timestamp | None
 
 
-def silence_shape(id: str, silence: Silence, visibility: Visibility, now: int) -> SilenceShape:
-    until = silent_until(silence, now)
+def silence_shape(id: str, silence: Silence, surroundings: Surroundings, now: int) -> SilenceShape:
+    until, seen = silent_until(silence, now), surroundings.seen_part(silence)
     return SilenceShape(
         id=id,
-        jobs=tuple(filter(visibility.sees_any, silence.jobs)),
-        nodes=silence.nodes,
-        channels=silence.channels,
+        jobs=seen.jobs,
+        nodes=seen.nodes,
+        channels=seen.channels,
         until=time_or_null(silence.until),
         until_success=silence.until_success,
         windows=[window.document() for window in silence.windows],
@@ -82,11 +83,11 @@ def silence_shape(id: str, silence: Silence, visibility: Visibility, now: int) -
 
 def silence_shapes(context: Context, visibility: Visibility, job: str = "") -> list[SilenceShape]:
     """Return the silences that are not over and that somebody may see. With `job`, only those that name it."""
-    now = context.services.now()
+    now, surroundings = context.services.now(), context.surroundings_of(visibility)
     return [
-        silence_shape(id, silence, visibility, now)
+        silence_shape(id, silence, surroundings, now)
         for id, silence in context.services.catalog.silences.current().items()
-        if visibility.sees_silence(silence) and (not job or is_named(job, silence.jobs))
+        if surroundings.sees_silence(silence) and (not job or is_named(job, silence.jobs))
     ]
 
 
@@ -126,14 +127,15 @@ class SilenceRoutes:
         spec = msgspec.structs.replace(spec, jobs=tuple(dict.fromkeys(names)))
         known = [name for name in spec.jobs or "*" if "*" in name or name in visibility.jobs]  # others get a 400
         check_silence(request, self._mirror, known)
-        id, silence = await self._silences.create(spec, by=by(request), sees=visibility.sees)
+        sees_channel = self._context.surroundings(request).sees_channel
+        id, silence = await self._silences.create(spec, by=by(request), sees=visibility.sees, sees_channel=sees_channel)
         return self._answer(request, id, silence, status=201)
 
     @needs(Need.RUN)
     async def delete(self, request: web.Request) -> web.Response:
         id = request.match_info["silence"]
         stored = self._mirror.silences.get(id)
-        if stored is None or not self._context.visibility(request).sees_silence(stored.value):
+        if stored is None or not self._context.surroundings(request).sees_silence(stored.value):
             raise Problem(404, f"there is no silence {id[:40]!r}: it may have ended")
         check_silence(request, self._mirror, stored.value.jobs or "*")
         await self._silences.delete(id, by=by(request))
@@ -156,12 +158,12 @@ class SilenceRoutes:
 
     def _created_again(self, request: web.Request, deed: Deed) -> web.Response:
         stored = self._mirror.silences.get(deed.id)
-        if stored is None or not self._context.visibility(request).sees_silence(stored.value):
+        if stored is None or not self._context.surroundings(request).sees_silence(stored.value):
             raise gone(f"silence {deed.id}")
         return self._answer(request, deed.id, stored.value, status=201)
 
     def _answer(self, request: web.Request, id: str, silence: Silence, status: int = 200) -> web.Response:
-        shape = silence_shape(id, silence, self._context.visibility(request), self._context.services.now())
+        shape = silence_shape(id, silence, self._context.surroundings(request), self._context.services.now())
         return answer(request, shape, status=status)
 
 

@@ -100,7 +100,9 @@ class TimelineRoutes:
         jobs = await done(self._chosen(request, outlook))
         tracks = await done(outlook.tracks(kind, jobs.values()))
         if kind is TrackKind.NODE and not (request.query.get("search") or request.query.get("job")):
-            tracks = {each.name: Track(kind, each.name) for each in self._services.cluster.members()} | tracks
+            tracks = {
+                each.name: Track(kind, each.name) for each in self._context.surroundings(request).members
+            } | tracks
         only = "" if kind is TrackKind.JOB else request.query.get(kind, "")
         names = sorted(name for name in tracks if only in ("", name))
         page = [tracks[name] for name in names[offset : offset + limit]]

@@ -26,6 +26,7 @@ from dkronpy.model.units import SECOND
 from dkronpy.model.unknown_fields import unknown_fields
 from dkronpy.model.whatif import WhatIfRequest
 from dkronpy.planning.exclusions import Exclusions
+from dkronpy.planning.targeting import expected
 from dkronpy.planning.whatif.absences import Absence, Fleet
 from dkronpy.planning.whatif.courses import Effect
 from dkronpy.planning.whatif.prospect import Prospect, Scenario
@@ -55,7 +56,7 @@ class WhatIfRoutes:
     @needs(Need.VIEW)
     async def ask(self, request: web.Request) -> web.Response:
         question = _question(as_object(decode(await read_body(request.clone(client_max_size=MAX_BODY)))))
-        members = self._services.cluster.members()
+        members = self._members(request)
         start, end = _period(question, self._services.now())
         fleet = Fleet(members, self._services.mirror.drains, _absences(question, members, start, end))
         before, after = await self._scenarios(request, question)
@@ -68,6 +69,16 @@ class WhatIfRoutes:
             busiest = busiest_shape(*await self._turns.done(counting))
         shaping = whatif_shape(before, after, (start, prospect.end, end), jobs, dependents, busiest)
         return answer(request, await self._turns.done(shaping))
+
+    def _members(self, request: web.Request) -> Sequence[Member]:
+        """Return the nodes that the caller may see, and those on which their stored jobs run all the same."""
+        members, seen = self._services.cluster.members(), self._context.surroundings(request).members
+        if len(seen) == len(members):
+            return members
+        choices = {tuple(stored.value.tags.items()) for stored in self._context.visibility(request).jobs.values()}
+        used = [member for tags in choices for member in expected(dict(tags), members)]
+        names = {member.name for member in (*seen, *used)}
+        return [member for member in members if member.name in names]
 
     async def _scenarios(self, request: web.Request, question: WhatIfRequest) -> tuple[Scenario, Scenario]:
         """Return the jobs that the caller may see and the calendars, as they are and as they would be. Raises

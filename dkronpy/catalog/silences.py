@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import secrets
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 from urllib.parse import quote
@@ -23,6 +24,7 @@ from dkronpy.model.times import rfc3339
 from dkronpy.model.units import DAY
 from dkronpy.planning.exclusions import blackout_spans
 from dkronpy.planning.oncall.silences import is_over, next_window, silent_until
+from dkronpy.planning.teams import Teams
 from dkronpy.schedule import ScheduleError
 from dkronpy.store.contract import Delete, Guard, Operation, Put, Store
 
@@ -69,6 +71,7 @@ class ActiveSilences:
 # ---- Creating and ending silences.
 
 MAX_SILENCES: Final = 1000
+"""The most silences of one team."""
 MAX_OF_JOB: Final = 20
 """The most silences that name only the same job. The commit that deletes the job deletes them."""
 LINK_DAYS: Final = 7
@@ -87,14 +90,19 @@ class Silences(Writer):
         return {id: stored[id].value for id in ids if not is_over(stored[id].value, now)}
 
     async def create(
-        self, spec: SilenceSpec, *, by: str, sees: Callable[[str], bool] = lambda _: True
+        self,
+        spec: SilenceSpec,
+        *,
+        by: str,
+        sees: Callable[[str], bool] = lambda _: True,
+        sees_channel: Callable[[str], bool] = lambda _: True,
     ) -> tuple[str, Silence]:
-        """Store a silence, and return it with its id. Jobs that the author doesn't see look as if they didn't exist.
-        Raises SpecError, and JobError if there are too many."""
+        """Store a silence, and return it with its id. Jobs and channels that the author doesn't see look as if they
+        didn't exist. Raises SpecError, and JobError if there are too many."""
 
         def make(now: int) -> Silence:
             silence = spec.silence(now, by, self._mirror.outages)
-            if errors := [*self._unknown(silence, sees), *_bad_times(silence, now)]:
+            if errors := [*self._unknown(silence, sees, sees_channel), *_bad_times(silence, now)]:
                 raise SpecError(errors)
             return silence
 
@@ -134,7 +142,7 @@ class Silences(Writer):
             job, id = silence.job, secrets.token_hex(4)
             same = mirror.silences_of(job) if job else {}
             replaced = [other for other, old in same.items() if old.taken and silence.taken]
-            if len(mirror.silences) - len(replaced) >= MAX_SILENCES:
+            if self._count_of_team(silence) - len(replaced) >= MAX_SILENCES:
                 raise JobError("", f"there are {MAX_SILENCES} silences already: end some, or use patterns such as db-*")
             if len(same) - len(replaced) >= MAX_OF_JOB:
                 raise JobError("jobs", f"job {job!r} has {MAX_OF_JOB} silences already: end some")
@@ -151,13 +159,26 @@ class Silences(Writer):
             if await self._commit(guards, operations, Deed(job, id)) is not None:
                 return id, silence
 
-    def _unknown(self, silence: Silence, sees: Callable[[str], bool]) -> Iterator[tuple[str, str]]:
+    def _count_of_team(self, silence: Silence) -> int:
+        """Return how many silences the team of this one has. A silence counts for the first job or pattern in it."""
+        mirror = self._mirror
+        teams = Teams(stored.value for stored in mirror.roles.values())
+
+        def team_of(one: Silence) -> str:
+            stored = mirror.jobs.get(name := next(iter(one.jobs), ""))
+            return teams.of(name, None if stored is None else stored.value)
+
+        return Counter(team_of(stored.value) for stored in mirror.silences.values())[team_of(silence)]
+
+    def _unknown(
+        self, silence: Silence, sees: Callable[[str], bool], sees_channel: Callable[[str], bool]
+    ) -> Iterator[tuple[str, str]]:
         """Yield an error for each job and channel that doesn't exist."""
         for index, name in enumerate(silence.jobs):
             if "*" not in name and not (name in self._mirror.jobs and sees(name)):
                 yield f"jobs.{index}", f"there is no job {name[:80]!r}: correct the name, or write a pattern with *"
         for index, name in enumerate(silence.channels):
-            if "*" not in name and name != OWNER and name not in self._mirror.channels:
+            if "*" not in name and name != OWNER and not (name in self._mirror.channels and sees_channel(name)):
                 yield f"channels.{index}", f"there is no channel {name[:80]!r}: dkron channel list shows them"
 
     # ---- The links in messages. They are not stored: their signature covers all that they say.

@@ -22,7 +22,11 @@ _MORE: Final = """\
 A role covers all jobs, or those that meet every condition: --job, --owner and
 --metadata. In these and the other values, * stands for any text.
 
-The jobs of an editor may be limited by --executor, --user and --tag."""
+The jobs of an editor may be limited by --executor, --user and --tag.
+
+Channels and concurrency groups that are named like a role's jobs belong to its
+team. Jobs may use those of their team and those of no team, unless --channel
+or --concurrency-group names others."""
 
 
 def add_commands(commands: Subcommands) -> None:
@@ -48,6 +52,10 @@ def add_commands(commands: Subcommands) -> None:
     create.add_argument("--executor", action="append", metavar="EXECUTOR", help="jobs may use this one; repeatable")
     create.add_argument("--user", action="append", metavar="USER", help="jobs may run as this user; repeatable")
     add_pairs(create, "--tag", "jobs must have this tag, so that they only run on certain nodes")
+    create.add_argument("--channel", action="append", metavar="CHANNEL", help="jobs may notify this one; repeatable")
+    create.add_argument(
+        "--concurrency-group", action="append", metavar="GROUP", help="jobs may name this one; repeatable"
+    )
     create.add_argument(
         "--group",
         action="append",
@@ -69,7 +77,21 @@ _LISTING: Final = Listing(
         Column("LIMITS", lambda role: _limits(role), rank=1),
         Column("DESCRIPTION", lambda role: "(built in)" if role["built_in"] else role["description"], rank=2),
     ),
-    ("name", "level", "jobs", "owners", "metadata", "output", "executors", "users", "tags", "groups", "description"),
+    (
+        "name",
+        "level",
+        "jobs",
+        "owners",
+        "metadata",
+        "output",
+        "executors",
+        "users",
+        "tags",
+        "groups",
+        "description",
+        "channels",
+        "concurrency_groups",
+    ),
 )
 
 
@@ -89,6 +111,8 @@ def _limits(role: Role) -> str:
         f"executor {' or '.join(role['executors'])}" if role["executors"] else "",
         f"user {' or '.join(role['users'])}" if role["users"] else "",
         f"tags {pairs(role['tags'])}" if role["tags"] else "",
+        f"channel {' or '.join(channels)}" if (channels := role.get("channels")) else "",
+        f"concurrency group {' or '.join(groups)}" if (groups := role.get("concurrency_groups")) else "",
     ]
     return ", ".join(filter(None, parts))
 
@@ -134,6 +158,8 @@ def create_role(context: Context, arguments: Namespace) -> Exit:
         "tags": dict(arguments.tag),
         "groups": arguments.group or [],
     }
+    used = {"channels": arguments.channel, "concurrency_groups": arguments.concurrency_group}
+    role |= {field: names for field, names in used.items() if names}  # servers of 0.2.0 refuse these fields
     made = context.client.put_role(name, role)
     if made["level"] == "editor" and _jobs(made) != "all" and not made["users"]:
         context.note("dkron: jobs of this role can run as any user, also as root: --user limits that")

@@ -922,6 +922,7 @@ class Recipient(TypedDict):
     """Values: `mail`, `slack`, `teams`, `mattermost`, `discord`, `ntfy`, `pagerduty`, `opsgenie`, `alertmanager`,
     `webhook`, `apprise`, `notifier`."""
     target: str
+    """Empty if your roles don't show the channel."""
     fault: str
     """Why the channel can't be used; else empty."""
 
@@ -974,6 +975,8 @@ class Role(TypedDict):
     executors: list[str]
     users: list[str]
     tags: dict[str, str]
+    channels: list[str]
+    concurrency_groups: list[str]
     groups: list[str]
     built_in: bool
     """Whether the role always exists and can't be changed."""

@@ -78,6 +78,9 @@ def apply_change(board: Board, change: Change, *, dormant: bool) -> bool:
             board.exclusions = Exclusions({**board.exclusions.records, name: new})
         case "channels":
             board.set_channel(name, None if new is None else new.channel)
+        case "roles":
+            board.set_role(name, new)
+            return False
         case "alarms":
             board.agenda.set_alarm(unquote(name), new, board.now)
         case "silences":
@@ -164,6 +167,7 @@ def snapshot(mirror: Mirror, edits: dict[str, Sequence[Edit]], now: int) -> Snap
         dependents={run: record.value.children for run, record in mirror.run_records.items() if record.value.children},
         imported={name: runs.value for name, runs in mirror.imported.items()},
         reports={run: report.value for run, report in mirror.host_reports.items()},
+        roles={name: role.value for name, role in mirror.roles.items()},
         channels={name: record.value.channel for name, record in mirror.channels.items()},
         notifications={id: notification.value for id, notification in mirror.notifications.items()},
         alarms={name: alarm.value for name, alarm in mirror.alarms.items()},

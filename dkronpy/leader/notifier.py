@@ -19,7 +19,8 @@ from dkronpy.tasks import needed
 
 log = logging.getLogger(__name__)
 
-# ---- Sends notifications while this server leads: one at a time to each receiver, so that a slow one delays no other.
+# ---- Sends notifications while this server leads: one at a time for each receiver and team, so that neither a slow
+# receiver nor another team's many messages delay one.
 #
 # A notification is only sent once it is committed, and its result is committed, too. So if the leader dies, the next
 # one sends it, and at most the one that was on its way arrives twice.
@@ -48,7 +49,7 @@ class Notifier:
         self._may_send = may_send
         self._now = now
         self._waiting: dict[str, Notification] = {}
-        self._busy: set[tuple[str, str]] = set()
+        self._busy: set[tuple[str, str, str]] = set()
         self._wake = asyncio.Event()
         self.committed(notifications)
 
@@ -68,9 +69,8 @@ class Notifier:
                 self._wake.clear()
                 allowed = {id: waiting for id, waiting in self._waiting.items() if self._may_send(waiting)}
                 for id, notification in in_order(allowed, self._now()):
-                    receiver = (notification.channel, notification.address)
-                    if receiver not in self._busy:
-                        self._busy.add(receiver)
+                    if _queue_of(notification) not in self._busy:
+                        self._busy.add(_queue_of(notification))
                         del self._waiting[id]  # until its result is committed
                         needed(group, self._deliver(id, notification), f"notification {id}", asked=lambda: True)
                 try:
@@ -83,9 +83,13 @@ class Notifier:
         delivery = await self._send(id, notification)
         if delivery.error:
             log.warning("can't notify %s: %s", notification.channel, delivery.error, extra={"notification": id})
-        self._busy.discard((notification.channel, notification.address))
+        self._busy.discard(_queue_of(notification))
         self._wake.set()
         self._report(replace(delivery, at=self._now()))
+
+
+def _queue_of(notification: Notification) -> tuple[str, str, str]:
+    return notification.channel, notification.address, notification.team
 
 
 # ---- Logs each execution that failed, was lost or was missed. When there are many, it logs some and then the number of

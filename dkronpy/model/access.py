@@ -85,7 +85,8 @@ class Role(Document, frozen=True, gc=False, omit_defaults=True):
     level: Annotated[Level, CHOICE]
     description: Text = ""
     jobs: Patterns = ()
-    """Names of jobs, such as `team-a-*`. The role also covers secrets with these names."""
+    """Names of jobs, such as `team-a-*`. Secrets, channels and concurrency groups with these names belong to the
+    role's team, too."""
     owners: Patterns = ()
     metadata: Texts = {}
     """Patterns for values in the jobs' metadata."""
@@ -97,7 +98,12 @@ class Role(Document, frozen=True, gc=False, omit_defaults=True):
     """The users as which the jobs of an editor may run; none means any. `USER:GROUP` also allows another group than the
     user's own."""
     tags: Texts = {}
-    """Tags that the jobs of an editor must have, so that they only run on certain nodes."""
+    """Tags that the jobs of an editor must have, so that they only run on certain nodes. A role for some jobs
+    only shows these nodes, and the servers."""
+    channels: Patterns = ()
+    """The channels that its jobs may notify; none means those of its team, and those that belong to no team."""
+    concurrency_groups: Patterns = ()
+    """The concurrency groups that its jobs may name; none means the same as for `channels`."""
     groups: Patterns = ()
     """Groups of the identity provider whose members have this role. `user:NAME` stands for one person, `*` for
     everybody."""
@@ -136,7 +142,7 @@ class Role(Document, frozen=True, gc=False, omit_defaults=True):
 
     @property
     def _limits_jobs(self) -> bool:
-        return bool(self.executors or self.users or self.tags)
+        return bool(self.executors or self.users or self.tags or self.channels or self.concurrency_groups)
 
     @property
     def _shows_output(self) -> bool:

@@ -1,10 +1,12 @@
 """Outages of jobs, and the notifications about them.
 
 An outage lasts from a job's first failure until it works again. The commit that records the failure also writes when
-the message about it is due. Everything that is due together becomes one notification per channel."""
+the message about it is due. Everything that is due together becomes one notification per channel
+and team."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from enum import StrEnum
 from typing import Annotated, Any, Final
 
@@ -104,6 +106,13 @@ class Notify(Document, frozen=True, gc=False, omit_defaults=True):
     def channels(self) -> tuple[str, ...]:
         """All channels that it names."""
         return (*(self.to or ()), *(() if self.escalate is None else self.escalate.to))
+
+    @property
+    def named(self) -> Iterator[tuple[str, str]]:
+        """The same channels, each after the job's field that names it."""
+        for field, names in (("notify.to", self.to), ("notify.escalate.to", self.escalate and self.escalate.to)):
+            for index, name in enumerate(names or ()):
+                yield f"{field}.{index}", name
 
     @classmethod
     def expanded(cls, data: Any) -> Any:
@@ -237,14 +246,16 @@ class Subject(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     by: str = ""
     """Who has taken or silenced it, if that is the occasion."""
     urgent: bool = False
-    team: str = ""
-    """The job's owner. Each has a limit of its own."""
+    owner: str = msgspec.field(default="", name="team")
+    """The job's owner. Within a team, each has a limit of its own."""
     flapping: Flapping | None = None
     """If this is about a job that flaps, or has stopped that."""
     trend: Trend | None = None
     """If this is about a job that takes longer each day. The outage is then only a stand-in."""
     anew: bool = False
     """Whether the receiver may still have an incident open for earlier trouble, which this must not join."""
+    team: str = msgspec.field(default="", name="roles")
+    """The job's team. Teams share no message and no limit."""
 
     @property
     def ended(self) -> int:
@@ -287,6 +298,11 @@ class Notification(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Whether it collects what happens while its channel is quiet."""
     rejected: bool = False
     """Whether it was given up at once, because the receiver rejects it for good."""
+
+    @property
+    def team(self) -> str:
+        """The team of all its subjects."""
+        return self.subjects[0].team if self.subjects else ""
 
     @property
     def sent(self) -> bool:

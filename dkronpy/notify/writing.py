@@ -69,10 +69,10 @@ def _notes(facts: Facts) -> Iterator[str]:
         made = clock(facts.jobs[0].job, facts.now)(notification.made)
         yield f"This message was due on {made}. It was held back, or could not be sent earlier."
     if notification.last:
-        teams = {job.subject.team for job in facts.jobs if job.subject.outage.of_job and not job.subject.urgent}
-        team = "one of these owners" if len(teams) > 1 else "".join(teams)
+        owners = {job.subject.owner for job in facts.jobs if job.subject.outage.of_job and not job.subject.urgent}
+        whose = "one of these owners" if len(owners) > 1 else "".join(owners) or (notification.team and "this team")
         yield (
-            f"This channel has reached its limit of messages an hour{team and f' for the jobs of {team}'}. "
+            f"This channel has reached its limit of messages an hour{whose and f' for the jobs of {whose}'}. "
             "Later ones wait for some time, unless they are urgent or about the cluster."
         )
     if not facts.complete:

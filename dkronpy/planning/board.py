@@ -13,6 +13,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 
+from dkronpy.model.access import Role
 from dkronpy.model.calendar import CalendarRecord
 from dkronpy.model.channel import Channel
 from dkronpy.model.execution import Execution, State
@@ -35,6 +36,7 @@ from dkronpy.planning.run import Run, RunQueue
 from dkronpy.planning.start_failures import StartFailures
 from dkronpy.planning.step import Inbox
 from dkronpy.planning.targeting import Candidates
+from dkronpy.planning.teams import Teams
 
 STARTED_DELAY = 100_000_000
 """How long (ns) to hold back the report of a start. If the execution ends by then, one write records both."""
@@ -71,6 +73,7 @@ class Snapshot(msgspec.Struct, frozen=True):
     """Runs of another system that are to be counted, by job."""
     reports: Mapping[tuple[str, str], HostReport] = {}
     """What hosts have reported about runs elsewhere, by job and id."""
+    roles: Mapping[str, Role] = {}
     channels: Mapping[str, Channel] = {}
     notifications: Mapping[str, Notification] = {}
     alarms: Mapping[str, Alarm] = {}
@@ -152,6 +155,8 @@ class Board(Definitions):
         """How many observations of each job the history's digests hold, as far as this leader knows."""
         self.purging: dict[str, int] = {}
         """Deleted jobs whose history is to be deleted up to this group, once the board has no such run."""
+        self._roles = dict(snapshot.roles)
+        self._teams = Teams(self._roles.values())
         self.outbox = Outbox(snapshot.channels, snapshot.notifications)
         # Leaders older than notifications drop that field of the cursor.
         notified = snapshot.cursor.notified or max((one.made for one in snapshot.notifications.values()), default=0)
@@ -198,7 +203,7 @@ class Board(Definitions):
         for name, state in snapshot.states.items():
             if state.purge:
                 self.purging[name] = state.purge
-        self.agenda.load(self.states, now)
+        self.agenda.load(self.states, self.team_of, now)
 
     # ---- inputs
 
@@ -246,6 +251,17 @@ class Board(Definitions):
         """Note that a channel has changed, or is deleted."""
         self.outbox.set_channel(name, channel, self.now)
         self.agenda.channels_changed(self.now)
+
+    def set_role(self, name: str, role: Role | None) -> None:
+        """Note that a role has changed, or is deleted."""
+        if role is None:
+            self._roles.pop(name, None)
+        else:
+            self._roles[name] = role
+        self._teams = Teams(self._roles.values())
+
+    def team_of(self, name: str) -> str:
+        return self._teams.of(name, self.known_job(name))
 
     def kill(self, key: Key, by: str) -> None:
         """End an execution, or cancel a trigger."""

@@ -115,7 +115,7 @@ def recovered(board: Board, state: JobState, job: str) -> JobState:
         return state
     agenda.add((job,), now)
     if old.cause:
-        agenda.causes.worked(old.cause, now)
+        agenda.causes.worked(old.cause, board.team_of(job), now)
         agenda.cause_ended(now)
     # If nobody knows of the outage yet, the message about it also says that it has ended.
     news = old.due <= agenda.notified and old.problem is not Problem.UNUSUAL

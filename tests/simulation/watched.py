@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 
+from dkronpy.model.access import Role
 from dkronpy.model.channel import Channel, Mail
 from dkronpy.model.notification import Alarm, Notification, Problem, Subject
 from dkronpy.model.silence import Silence
@@ -29,6 +30,11 @@ class Watched(World):
         self.store.channels[name] = Channel(**(fields if "apprise" in fields else {"mail": MAIL, **fields}))
         if self.board is not None:
             self.board.set_channel(name, self.store.channels[name])
+
+    def role(self, role: Role) -> None:
+        self.store.roles[role.name] = role
+        if self.board is not None:
+            self.board.set_role(role.name, role)
 
     def deliver(self) -> None:
         """Send what is due, as the notifier does. The leader may die between sending and its record."""

@@ -14,6 +14,7 @@ import msgspec
 from dkronpy.catalog.keys import Keys
 from dkronpy.history.rules import deleted, keeps
 from dkronpy.leader.commit import operations_of
+from dkronpy.model.access import Role
 from dkronpy.model.calendar import Calendar, CalendarRecord, CalendarRevision
 from dkronpy.model.channel import Channel
 from dkronpy.model.execution import Execution, State
@@ -65,6 +66,7 @@ class Records:
     calendars: dict[str, CalendarRecord] = field(default_factory=dict)
     backfills: dict[str, Backfill] = field(default_factory=dict)
     channels: dict[str, Channel] = field(default_factory=dict)
+    roles: dict[str, Role] = field(default_factory=dict)
     notifications: dict[str, Notification] = field(default_factory=dict)
     alarms: dict[str, Alarm] = field(default_factory=dict)
     silences: dict[str, Silence] = field(default_factory=dict)
@@ -239,6 +241,7 @@ class World:
                 calendars=dict(store.calendars),
                 backfills=dict(store.backfills),
                 dependents={key: record.children for key, record in store.runs.items() if record.children},
+                roles=store.roles,
                 channels=store.channels,
                 notifications=store.notifications,
                 alarms=store.alarms,

@@ -92,7 +92,7 @@ def _alert(incident: Incident, lifetime: int, renewed: str = "") -> _Alert:
         "dkron_key": incident.key,
         "severity": _SEVERITIES[incident.severity],
         "job_name": subject.name if of_job else "",
-        "owner": one_line(subject.team),
+        "owner": one_line(subject.owner),
         "renewed": renewed,
     }
     return _Alert(

@@ -35,7 +35,7 @@ class PagerDutyDesk(Desk):
             "source": "dkron",
             "component": subject.name,
             "class": subject.outage.problem,
-            **({"group": subject.team} if subject.team else {}),
+            **({"group": subject.owner} if subject.owner else {}),
             "custom_details": {"message": incident.text, **self.details},
             **self.fixed,
         }

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from itertools import chain
 from typing import Final
@@ -72,15 +72,15 @@ class Agenda:
         self.finished: list[tuple[str, str]] = []
         """Alarms and silences to delete once the round is written, as (kind, id)."""
 
-    def load(self, states: Mapping[str, JobState], now: int) -> None:
+    def load(self, states: Mapping[str, JobState], team_of: Callable[[str], str], now: int) -> None:
         """Find what is open when a server becomes the leader."""
-        for state in states.values():
+        for name, state in states.items():
             if (outage := state.outage) is not None and outage.cause and outage.ended:
-                self.causes.worked(outage.cause, outage.ended)
+                self.causes.worked(outage.cause, team_of(name), outage.ended)
         for name, state in states.items():
             if self._is_open(state) or name in self.awaited:
                 self.pending[name] = None
-                self._load_causes(state)
+                self._load_causes(state, team_of(name))
         if self.pending or self.alarms or self.silences:
             self._wait(now + min(self.after, _FIRST_LOOK))
 
@@ -93,13 +93,13 @@ class Agenda:
             or (state.pace is not None and state.pace.noticed > (0 if told is None else told.after.trend))
         )
 
-    def _load_causes(self, state: JobState) -> None:
+    def _load_causes(self, state: JobState, team: str) -> None:
         outage = state.outage
-        if state.told is None or outage is None or outage.ended or self.causes.over(outage):
+        if state.told is None or outage is None or outage.ended or self.causes.over(outage, team):
             return
         for heard in state.told.at(self.notified).heard:
             if heard.cause:
-                self.causes.failing.setdefault(heard.cause, {})[heard.receiver] = heard.said
+                self.causes.tell(heard.cause, team, heard.receiver, heard.said)
 
     # ---- inputs
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
@@ -98,28 +98,35 @@ class Outbox:
     # ---- adding
 
     def add(self, receiver: Receiver, subjects: Iterable[Subject], now: int) -> None:
-        """Tell a receiver: in one notification, and in one that waits for what it may not get now."""
-        channel = self.channel(receiver[0])
+        """Tell a receiver about each team: in one notification, and in one that waits for what it may not get now."""
         newest = {_topic(subject): subject for subject in subjects}
         for id, notification in self._waiting(receiver, now):
             for old in notification.subjects:
                 if (topic := _topic(old)) in newest:
                     newest[topic] = _instead_of(old, newest[topic])
             self._withdraw(id, newest)
-        quiet, recent = quiet_until(channel.quiet, now), self._recent(receiver, now)
-        by_time: dict[int, list[Subject]] = {}
+        by_team: dict[str, list[Subject]] = {}
         for subject in newest.values():
-            times = recent.get(subject.team, ()) if _is_limited(subject) else ()
+            by_team.setdefault(subject.team, []).append(subject)
+        for team, own in by_team.items():
+            self._add_of_team(receiver, team, own, now)
+
+    def _add_of_team(self, receiver: Receiver, team: str, subjects: Sequence[Subject], now: int) -> None:
+        channel = self.channel(receiver[0])
+        quiet, recent = quiet_until(channel.quiet, now), self._recent(receiver, team, now)
+        by_time: dict[int, list[Subject]] = {}
+        for subject in subjects:
+            times = recent.get(subject.owner, ()) if _is_limited(subject) else ()
             full = times[-channel.limit] + HOUR if len(times) >= channel.limit else 0
             calming = channel.keeps_incidents and subject.calms
             by_time.setdefault(0 if subject.urgent or calming else max(quiet, full), []).append(subject)
         for time, group in by_time.items():
-            used = (len(recent.get(subject.team, ())) for subject in group if _is_limited(subject))
+            used = (len(recent.get(subject.owner, ())) for subject in group if _is_limited(subject))
             last = channel.limit > 1 and channel.limit - 1 in used
             blank = Notification(
                 receiver[0], now, (), receiver[1], last=last, not_before=time, digest=0 < quiet == time
             )
-            waiting = self._joinable(receiver, group, time, now) if time else None
+            waiting = self._joinable(receiver, team, group, time, now) if time else None
             self._fill(*(waiting or ("", blank)), group)
 
     def _withdraw(self, id: str, outdated: Container[tuple[str, bool]]) -> None:
@@ -129,23 +136,25 @@ class Outbox:
         if len(left) < len(notification.subjects) and (left or not notification.more):
             self._put(id, replace(notification, subjects=left) if left else None)
 
-    def _recent(self, receiver: Receiver, now: int) -> dict[str, list[int]]:
-        """Return, for each team, when the notifications of the last hour were made that count towards its limit."""
+    def _recent(self, receiver: Receiver, team: str, now: int) -> dict[str, list[int]]:
+        """Return, for each owner in a team, when the notifications of the last hour were made that count towards its
+        limit."""
         recent: dict[str, list[int]] = {}
         for _, notification in self._to(receiver):
-            if notification.made > now - HOUR:
-                for team in {subject.team for subject in notification.subjects if _is_limited(subject)}:
-                    recent.setdefault(team, []).append(notification.made)
+            if notification.made > now - HOUR and notification.team == team:
+                for owner in {subject.owner for subject in notification.subjects if _is_limited(subject)}:
+                    recent.setdefault(owner, []).append(notification.made)
         return recent
 
     def _joinable(
-        self, receiver: Receiver, subjects: Sequence[Subject], time: int, now: int
+        self, receiver: Receiver, team: str, subjects: Sequence[Subject], time: int, now: int
     ) -> tuple[str, Notification] | None:
-        """Return a notification that waits for the same reason as subjects that must wait until `time` (ns). What the
-        limit does not apply to joins none that may wait for the limit."""
-        teams = {subject.team for subject in subjects} if all(map(_is_limited, subjects)) else set[str]()
+        """Return a notification of the team that waits for the same reason as subjects that must wait until `time`
+        (ns). What the limit does not apply to joins none that may wait for the limit."""
+        owners = {subject.owner for subject in subjects} if all(map(_is_limited, subjects)) else set[str]()
         for id, old in reversed(self._waiting(receiver, now)):
-            if not old.attempts and (old.not_before == time or any(one.team in teams for one in old.subjects)):
+            same_wait = old.not_before == time or any(one.owner in owners for one in old.subjects)
+            if same_wait and old.team == team and not old.attempts:
                 return id, old
         return None
 
@@ -168,10 +177,15 @@ class Outbox:
         return str(max(made, int(next(reversed(self.notifications), 0)) + 1))
 
     def forget_old(self, now: int) -> None:
-        """Delete old notifications that were sent or given up."""
-        ended = [id for id, notification in self.notifications.items() if notification.ended]
-        for index, id in enumerate(ended):
-            if index < len(ended) - MAX_KEPT or self.notifications[id].made < now - KEPT:
+        """Delete old notifications that were sent or given up. If there are too many, the team with the most loses its
+        oldest."""
+        counts, newer = Counter[str](), dict[str, int]()
+        for id, notification in reversed(self.notifications.items()):
+            if notification.ended:
+                newer[id] = counts[notification.team]
+                counts[notification.team] += 1
+        for index, id in enumerate(sorted(newer, key=newer.__getitem__)):
+            if index >= MAX_KEPT or self.notifications[id].made < now - KEPT:
                 self._put(id, None)
 
     # ---- results

@@ -68,10 +68,9 @@ def _tell_open(board: Board, round: Round, subject: Subject, channels: list[str]
     """Tell the channels that know neither of the alarm, nor from jobs that its node is away. Yield when to look
     again."""
     agenda, now, outage = board.agenda, board.now, subject.outage
-    from_jobs = agenda.causes.failing.get(node_cause(outage.node), {})
     for channel in channels:
         told = reported.get((channel, subject.name, outage.since, 0), 0)
-        indirectly = from_jobs.get((channel, ""), 0)
+        indirectly = agenda.causes.last_told(node_cause(outage.node), (channel, ""))
         knows = told if indirectly and board.outbox.limit_delays(channel, outage.node, now) else max(told, indirectly)
         if (silence := agenda.silence_of(subject, channel, now)) is not None:
             yield silent_until(silence, now) or now + DAY

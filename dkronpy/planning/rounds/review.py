@@ -35,6 +35,7 @@ class Review:
         self._board, self._agenda, self._outbox, self._now = board, board.agenda, board.outbox, board.now
         self._round = round
         self._job = job
+        self._team = board.team_of(job.name)
         self._urgent = job.notify.level is Urgency.URGENT
         self.state = board.state(job.name)
         self.again: int | None = None
@@ -106,7 +107,7 @@ class Review:
         causes, board = self._agenda.causes, self._board
         if self._urgent or not cause_of(outage):
             return False
-        if not (over := causes.over(outage)):
+        if not (over := causes.over(outage, self._team)):
             return outage.node != "" and not self._reached(causes.expected_back(outage.node, outage.since))
         schedule = board.schedule(self._job)
         fire = None if schedule is None else board.exclusions.next_fire(self._job, schedule, outage.noticed)
@@ -129,7 +130,7 @@ class Review:
         subject, causes = self._subject(outage), self._agenda.causes
         self.watched = self.watched or cause_of(outage) != ""
         may_heal = self._may_heal(outage)
-        cause = "" if causes.over(outage) else cause_of(outage)
+        cause = "" if causes.over(outage, self._team) else cause_of(outage)
         for receiver, first in self._wanted(escalate=not may_heal and outage.problem is not Problem.UNUSUAL):
             heard = self._heard.get(receiver)
             if self._is_silenced(receiver, subject):
@@ -142,7 +143,7 @@ class Review:
                 self._tell(receiver, subject, occasion, about=outage.due, cause=cause)
                 self._look_at(self._next_reminder(self._heard[receiver]))
                 if cause and occasion is first and self._subscribes(outage):
-                    causes.failing.setdefault(cause, {})[receiver] = self._round.began
+                    causes.tell(cause, self._team, receiver, self._round.began)
 
     def _tell_flapping(self, outage: Outage, flapping: Flapping) -> None:
         subject = self._subject(outage, flapping)
@@ -183,7 +184,7 @@ class Review:
         """Close the incidents of a job that was disabled or deleted."""
         now = self._now
         for receiver, heard in self._heard.items():
-            self._agenda.causes.failing.get(heard.cause, {}).pop(receiver, None)
+            self._agenda.causes.tell_again(heard.cause, receiver)
             if heard.cause:
                 self._agenda.cause_ended(now)
             if self._outbox.channel(receiver[0]).keeps_incidents:
@@ -202,7 +203,7 @@ class Review:
             return known
         outage = Outage(Problem.UNUSUAL, pace.noticed, self._now, detail="it takes longer each day")
         if {Event.FAILURE, Event.UNUSUAL}.intersection(self._job.notify.on):
-            self._mention(Subject(self._job.name, outage, team=self._job.owner, trend=pace.trend))
+            self._mention(replace(self._subject(outage), urgent=False, trend=pace.trend))
         return pace.noticed
 
     # ---- what speaks for or against a message
@@ -256,9 +257,9 @@ class Review:
         return morning(earliest, self._job.timezone, self._outbox.channel(receiver[0]).quiet)
 
     def _knows_cause(self, receiver: Receiver, cause: str) -> bool:
-        """Whether an earlier message has told the receiver that jobs fail for this cause. That holds until the next
-        morning that is half a day later."""
-        told = self._agenda.causes.failing.get(cause, {}).get(receiver, self._round.began)
+        """Whether an earlier message has told the receiver that the team's jobs fail for this cause. That holds
+        until the next morning that is half a day later."""
+        told = self._agenda.causes.told(cause, self._team, receiver) or self._round.began
         if self._urgent or told >= self._round.began:
             return False
         return not self._reached(self._morning(receiver, told + DAY // 2))
@@ -267,7 +268,7 @@ class Review:
         """Whether the receiver must hear that the job works again: not if it knows that the cause is over."""
         if not heard.cause or self._urgent:
             return outage.problem is not Problem.UNUSUAL or not heard.about
-        recovered = self._agenda.causes.recovered.setdefault(heard.cause, {})
+        recovered = self._agenda.causes.recovered(heard.cause, self._team)
         if outage.noticed <= recovered.get(heard.receiver, 0) < self._round.began:
             return False
         recovered[heard.receiver] = self._round.began
@@ -321,7 +322,8 @@ class Review:
         self._round.news.setdefault(receiver, []).append(subject)
 
     def _subject(self, outage: Outage, flapping: Flapping | None = None) -> Subject:
-        return Subject(self._job.name, outage, urgent=self._urgent, team=self._job.owner, flapping=flapping)
+        job = self._job
+        return Subject(job.name, outage, urgent=self._urgent, owner=job.owner, flapping=flapping, team=self._team)
 
     def _recipients(self) -> list[Receiver]:
         return [self._receiver(channel) for channel in recipients(self._job, self._outbox.channels)]

@@ -91,11 +91,12 @@ def test_make_a_role_and_a_token_with_it(guarded: Guarded) -> None:
     browser.click(".mode", "Editor")
     browser.fill("#field-jobs", "team-a-*")
     browser.fill("#field-users", "team-a")
-    browser.find(".in-words", "Edits team-a-* as team-a")
+    browser.fill("#field-channels", "ops")
+    browser.find(".in-words", "Edits team-a-* as team-a that notify ops")
     assert browser.violations() == []
     browser.click("button", "Save")
     browser.shows("Saved team-a.")
-    browser.find("td", "Edits team-a-* as team-a")
+    browser.find("td", "Edits team-a-* as team-a that notify ops")
 
     browser.click(".tabs a", "Tokens")
     browser.click("button", "New token")

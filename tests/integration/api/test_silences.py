@@ -13,7 +13,7 @@ from dkronpy.model.notification import Flapping, Outage, Problem
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import DAY, HOUR, MINUTE
 from tests.integration.api.conftest import NOW, create, events, problem
-from tests.support.api_node import ApiNode
+from tests.support.api_node import NODE, ApiNode
 from tests.support.signed_in import Person, SignedIn
 
 BROKEN = Outage(Problem.FAILED, NOW - MINUTE, NOW)
@@ -261,7 +261,7 @@ async def test_a_new_job_does_not_inherit_the_silences_of_a_deleted_one(node: Ap
         ({"jobs": ["a-*"]}, {"jobs": ["a*"]}, 403),
         ({"jobs": ["a-?"]}, {"jobs": ["a-*"]}, 403),
         ({"jobs": ["a-?"]}, {"jobs": ["a-1"]}, 201),
-        ({"jobs": ["a-*"]}, {"nodes": ["n1"]}, 403),
+        ({"jobs": ["a-*"]}, {"nodes": [NODE]}, 403),
         ({"jobs": ["a-*"]}, {"channels": ["owner"]}, 403),
         ({"jobs": ["a-*"]}, {"jobs": ["a-1", "b-1"]}, 400),
         ({"owners": ["a"]}, {"jobs": ["a-1"]}, 201),
@@ -289,7 +289,7 @@ async def test_people_see_only_the_silences_of_their_jobs(signed_in: SignedIn) -
         hidden = await silence(admin, "1h", jobs=["b-1", "b-*"])
         mixed = await silence(admin, "1h", jobs=["b-1", "a-1", "*-1", "*-2"])
         assert (await anext(stream))[1]["id"] == mixed["id"]
-    of_node = await silence(admin, "1h", nodes=["n1"])
+    of_node = await silence(admin, "1h", nodes=[NODE])
     for shown in (await read(person, "/v1/silences"), (await read(person, "/v1/overview"))["silences"]):
         assert {one["id"]: one["jobs"] for one in shown} == {mixed["id"]: ["a-1", "*-1"], of_node["id"]: []}
     await problem(await person.delete(f"/v1/silences/{hidden['id']}"), 404)

@@ -40,7 +40,7 @@ async def tell(server: Receiver, *subjects: Subject) -> None:
 
 
 async def test_the_life_of_an_alert(server: Receiver, manager: Alertmanager) -> None:
-    broken = replace(failed("backup", since=SINCE), team='The "DB" team')
+    broken = replace(failed("backup", since=SINCE), owner='The "DB" team')
     await tell(server, broken)
     await tell(server, replace(broken, occasion=Occasion.TAKEN, by="anna"))
     (alert,) = manager.firing

@@ -236,12 +236,15 @@ ROLE = {
     "executors": ["shell"],
     "users": ["team-a", "web"],
     "tags": {"role": "web"},
+    "channels": ["ops"],
+    "concurrency_groups": ["database"],
     "groups": ["cron-team-a"],
     "built_in": False,
     "updated_at": "2026-11-21T10:00:00Z",
     "updated_by": "ops",
 }
 EMPTY = {"jobs": [], "owners": [], "metadata": {}, "executors": [], "users": [], "tags": {}, "groups": []}
+EMPTY |= {"channels": [], "concurrency_groups": []}
 ROLES = [{**ROLE, **EMPTY, "name": "viewer", "level": "viewer", "description": "", "built_in": True}, ROLE]
 TOKEN = {
     "name": "ci",

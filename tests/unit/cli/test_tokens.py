@@ -31,12 +31,13 @@ def test_a_role_is_only_replaced_on_demand(dkron: Dkron, server: FakeServer) -> 
     create = (
         *("role", "create", "team-a", "--level", "editor", "--job", "team-a-*", "--user", "team-a", "--tag", "dc=eu"),
         *("--metadata", "team=a", "--no-output"),
+        *("--channel", "ops", "--concurrency-group", "database"),
     )
     assert dkron(*create).code == 0
     (sent,) = server.seen("PUT")
     assert {field: value for field, value in sent.body.items() if value not in ("", [])} == {
         "level": "editor", "jobs": ["team-a-*"], "users": ["team-a"], "tags": {"dc": "eu"}, "metadata": {"team": "a"},
-        "output": False,
+        "output": False, "channels": ["ops"], "concurrency_groups": ["database"],
     }  # fmt: skip
     server.on("GET", "/v1/roles/team-a", ROLE)
     result = dkron(*create)

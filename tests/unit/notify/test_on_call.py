@@ -238,7 +238,7 @@ async def test_a_long_subject_says_less_of_each_group() -> None:
 
 
 async def test_the_limit_is_that_of_an_owner() -> None:
-    message = await World().message(failed("x", team="db team"), last=True)
+    message = await World().message(failed("x", owner="db team"), last=True)
     assert "an hour for the jobs of db team. Later ones wait for some time, unless they are urgent" in message.notes[0]
 
 

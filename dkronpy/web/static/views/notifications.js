@@ -49,6 +49,9 @@ export function Notifications() {
 }
 
 function Channels({ channels }) {
+  if (!channels.length && !may('view-all')) {
+    return html`<${Card} title="Channels"><p class="empty">There is no channel that your team may use. An administrator can add one.</p><//>`;
+  }
   if (!channels.length) {
     return html`<${Card} title="Channels"><p class="empty">There is no channel, so nobody hears of failures. A channel sends messages by mail, to a web hook, or to Slack, Teams, PagerDuty and other services.</p><//>`;
   }
@@ -63,7 +66,7 @@ function Channels({ channels }) {
       <td class="acts"><div class="row"><${SilenceButton} kind="channels" name=${channel.name} />
         ${may('edit-all') && html`<${Actions} name=${channel.name} />`}</div></td>
     </tr>`)}</tbody></table></div>
-    ${!channels.some((channel) => channel.default) && html`<p class="pager"><span class="tone-warn">No channel is a default one. Jobs that neither name a channel nor match a rule notify nobody.</span></p>`}<//>`;
+    ${may('view-all') && !channels.some((channel) => channel.default) && html`<p class="pager"><span class="tone-warn">No channel is a default one. Jobs that neither name a channel nor match a rule notify nobody.</span></p>`}<//>`;
 }
 
 /** Whether a silence of a channel holds back all its messages now. */

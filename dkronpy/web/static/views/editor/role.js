@@ -16,8 +16,9 @@ const LEVELS = {
   editor: ['Editor', 'Also creates, changes and deletes jobs. With a role for all jobs, also calendars, groups and channels.'],
   admin: ['Administrator', 'Also manages the cluster, roles and tokens, if the role is for all jobs.'],
 };
-const BLANK = { name: '', description: '', level: 'viewer', jobs: [], owners: [], metadata: {}, output: null, executors: [], users: [], tags: {}, groups: [] };
+const BLANK = { name: '', description: '', level: 'viewer', jobs: [], owners: [], metadata: {}, output: null, executors: [], users: [], tags: {}, channels: [], concurrency_groups: [], groups: [] };
 const PATTERNS = 'One per line. * stands for any text.';
+const OWN_OR_SHARED = 'Empty: those of its team, and those of no team.';
 
 const pathOf = (name) => `roles/${encodeURIComponent(name)}`;
 
@@ -61,7 +62,7 @@ function Form({ name, role: { built_in: _, updated_at: __, updated_by: ___, ...r
       <//>
       <${Card} title="For which jobs" aside="all, unless you fill in something">
         <div class="fields">
-          <${Field} form=${form} field=${{ path: 'jobs', label: 'Names', kind: 'items', rows: 2, wide: true, help: `Such as team-a-*. ${PATTERNS} The role also covers the secrets with these names.` }} />
+          <${Field} form=${form} field=${{ path: 'jobs', label: 'Names', kind: 'items', rows: 2, wide: true, help: `Such as team-a-*. ${PATTERNS} Secrets, channels and concurrency groups with these names belong to the role’s team.` }} />
           <${Field} form=${form} field=${{ path: 'owners', label: 'Owners', kind: 'items', rows: 2, wide: true, help: `The job must have one of them. ${PATTERNS}` }} />
           <${Field} form=${form} field=${{ path: 'metadata', label: 'Metadata', kind: 'pairs', rows: 2, help: 'key=value, one per line. The job must have all of them.' }} />
         </div>
@@ -70,9 +71,15 @@ function Form({ name, role: { built_in: _, updated_at: __, updated_by: ___, ...r
         <div class="fields">
           <${Field} form=${form} field=${{ path: 'users', label: 'Users', kind: 'items', rows: 2, help: `As whom the jobs may run. ${PATTERNS}` }} />
           <${Field} form=${form} field=${{ path: 'executors', label: 'Executors', kind: 'items', rows: 2, help: 'What the jobs may use, such as shell, http, docker or external. One per line.' }} />
-          <${Field} form=${form} field=${{ path: 'tags', label: 'Node tags', kind: 'pairs', rows: 2, help: 'key=value, one per line. The jobs must have these tags, so they only run on such nodes.' }} />
         </div>
       <//>`}
+      <${Card} title="What its jobs may use" aside="a role for some jobs shows nothing else">
+        <div class="fields">
+          <${Field} form=${form} field=${{ path: 'tags', label: 'Node tags', kind: 'pairs', rows: 2, help: 'key=value, one per line. The jobs must have these tags, so they only run on such nodes.' }} />
+          <${Field} form=${form} field=${{ path: 'channels', label: 'Channels', kind: 'items', rows: 2, help: `${OWN_OR_SHARED} ${PATTERNS}` }} />
+          <${Field} form=${form} field=${{ path: 'concurrency_groups', label: 'Concurrency groups', kind: 'items', rows: 2, help: `${OWN_OR_SHARED} ${PATTERNS}` }} />
+        </div>
+      <//>
       <${Card} title="Who has it">
         <div class="fields"><${Field} form=${form} field=${{ path: 'groups', label: 'Groups of the identity provider', kind: 'items', rows: 2, wide: true, help: `Their members have this role once they sign in. ${PATTERNS} Tokens get their roles when they are created.` }} /></div>
       <//>

@@ -1,0 +1,29 @@
+"""The order in which the leader sends notifications."""
+
+from __future__ import annotations
+
+import asyncio
+
+from dkronpy.leader.notifier import Notifier
+from dkronpy.model.notification import Notification, Outage, Problem, Subject
+from dkronpy.planning.oncall.outbox import Delivery
+
+
+async def test_a_team_only_waits_for_its_own_messages() -> None:
+    outage = Outage(Problem.FAILED, 1, 1)
+    jobs = ("a-1", "a-2", "b-1", "b-2")
+    waiting = {job: Notification("ops", 1, (Subject(job, outage, team=job[0]),)) for job in jobs}
+    sending = asyncio.Queue[str]()
+
+    async def send(id: str, _notification: Notification) -> Delivery:
+        sending.put_nowait(id)
+        if id == "a-1":
+            await asyncio.Event().wait()
+        return Delivery(id, 1)
+
+    notifier = Notifier(waiting, send, lambda _: None, may_send=lambda _: True, now=lambda: 1)
+    async with asyncio.timeout(10), asyncio.TaskGroup() as group:
+        running = group.create_task(notifier.run())
+        begun = [await sending.get() for _ in range(3)]
+        running.cancel()
+    assert begun == ["a-1", "b-1", "b-2"]
