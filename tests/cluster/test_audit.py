@@ -23,14 +23,15 @@ def test_acts_are_in_the_history_and_in_the_log(make_agent: Callable[..., Agent]
     assert agent.call("POST", "/v1/links/a/0.0").status == 404
     first = until(lambda: len(found := lines(log)) == 2 and found, 60, "two acts are in the log")
     log.rename(tmp_path / "acts.log.1")
-    agent.post("/v1/pause", {"reason": "moving"})
+    agent.call("PUT", "/v1/groups/db", {"max": 2})
     rotated = until(lambda: lines(log), 60, "the log goes on in a new file")
     told = [(act["by"], act["from"], act["action"], act["kind"], act["name"]) for act in (*first, *rotated)]
     assert told == [
         ("api", "127.0.0.1", "created", "job", "a"),
         ("", "127.0.0.1", "refused", "link", "a"),
-        ("api", "127.0.0.1", "paused", "scheduling", ""),
+        ("api", "127.0.0.1", "created", "group", "db"),
     ]
+    assert rotated[0]["changes"] == {"max": {"old": None, "new": 2}}
 
     def kept() -> list[tuple[str]]:
         with closing(sqlite3.connect(agent.data / "history.db")) as database:

@@ -76,3 +76,23 @@ def test_the_first_row_is_on_the_first_screen_of_a_phone(dashboard: Dashboard) -
         assert browser.script("return document.documentElement.scrollWidth") <= 390
     finally:
         browser.size(*WIDE)
+
+
+def test_old_and_new_values(dashboard: Dashboard) -> None:
+    browser, server = dashboard.browser, dashboard.server
+    server.call("PUT", "/v1/roles/audited", {"level": "viewer", "groups": ["shop"]})
+    server.call("PUT", "/v1/roles/audited", {"level": "editor", "groups": ["shop", "interns"]})
+    server.call("DELETE", "/v1/roles/audited")
+    dashboard.open("/activity?name=audited&action=changed")
+    browser.click("tbody button", "Values")
+    browser.find("dialog .before", "viewer")
+    browser.find("dialog .after", "interns")
+    assert browser.violations() == []
+    browser.click("dialog button", "Close")
+    for value in ("one", "two"):
+        server.call("PUT", "/v1/secrets/audited", {"value": value})
+    server.call("DELETE", "/v1/secrets/audited")
+    browser.until("document.querySelectorAll('tbody tr').length === 2")
+    browser.click("tbody button", "Values")
+    browser.find("dialog .after", "*** (changed)")
+    browser.click("dialog button", "Close")

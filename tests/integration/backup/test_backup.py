@@ -19,6 +19,7 @@ from dkronpy.history.store.history import StoreHistory
 from dkronpy.model.activity import AuditEntry
 from dkronpy.model.cluster_zone import ClusterZone, ZonePeriod
 from dkronpy.model.credentials import Link, LinkSecret, WebSession
+from dkronpy.model.differences import Difference
 from dkronpy.model.execution import Execution, Origin, OutputChunk, State, Trigger
 from dkronpy.model.figures import Figures, JobFigures
 from dkronpy.model.job import Edit, Job, JobState
@@ -198,7 +199,9 @@ async def test_fires_count_in_the_clusters_zone_and_a_restore_keeps_it(tmp_path:
 async def test_the_record_of_acts_is_whole(tmp_path: Path) -> None:
     """Acts that have left the store go back to the history, or to the store if the history keeps none."""
     acts = {
-        f"{T + number:020d}-00000{number}": AuditEntry(T + number, "anna", "created", "job", f"j{number}")
+        f"{T + number:020d}-00000{number}": AuditEntry(
+            T + number, "anna", "changed", "role", f"r{number}", changes=(Difference("jobs", ["a"], ["b"]),)
+        )
         for number in range(4)
     }
     path, again = tmp_path / "backup", tmp_path / "again"

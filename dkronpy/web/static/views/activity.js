@@ -6,6 +6,8 @@ import { useLoad, useThrottled } from '../core/load.js';
 import { limitsOf, period } from '../core/period.js';
 import { href, route } from '../core/router.js';
 import { relative, show } from '../core/time.js';
+import { Dialog, openDialog } from '../parts/dialog.js';
+import { Difference } from '../parts/difference.js';
 import { Card, Empty, Failure, Heading, Remark } from '../parts/page.js';
 import { PeriodFilter } from '../parts/period.js';
 import { Choice, TextFilter } from '../parts/filters.js';
@@ -75,8 +77,21 @@ function Acts({ acts }) {
       <td class="short muted from" title=${act.from}>${act.from}</td>
       <td class="nowrap ${act.allowed ? '' : 'tone-bad'}">${ACTIONS[act.action] ?? act.action}${act.count > 1 && ` ${act.count} times`}</td>
       <td class="first nowrap"><${What} act=${act} /></td>
-      <td class="wide details muted path">${act.detail && html`<${Remark} text=${act.detail} />`}</td>
+      <td class="wide details muted path">${act.detail && html`<${Remark} text=${act.detail} /> `}${Object.keys(act.changes ?? {}).length > 0
+        && html`<button type="button" class="link" onClick=${() => openDialog(Values, { act })}>Values…</button>`}</td>
     </tr>`)}</tbody></table></div>`;
+}
+
+function Values({ act, onClose }) {
+  const changes = Object.entries(act.changes).map(([field, { old, new: fresh }]) => (
+    [field, { old: old ?? undefined, new: old === fresh ? `${fresh} (changed)` : fresh ?? undefined }] // both values of a secret look the same
+  ));
+  return html`<${Dialog} title=${`${KINDS[act.kind]?.[0] ?? act.kind} ${act.name}`} onClose=${onClose}>
+    <p class="muted">${ACTIONS[act.action] ?? act.action}: ${act.by}, ${show(act.at, 'full')}</p>
+    <${Difference} changes=${Object.fromEntries(changes)} />
+    ${act.cut && html`<p class="tone-warn">These values were too large: some are shortened or left out.</p>`}
+    <div class="actions"><button type="button" class="button" onClick=${onClose}>Close</button></div>
+  <//>`;
 }
 
 /** The object of an act. It is a link unless it is gone, or may never have existed. */
