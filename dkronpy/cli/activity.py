@@ -16,7 +16,7 @@ from dkronpy.model.units import SECOND
 
 if TYPE_CHECKING:
     from argparse import Namespace
-    from collections.abc import Mapping
+    from collections.abc import Iterator, Mapping
 
     from dkronpy.cli.context import Context
     from dkronpy.cli.parser import Subcommands
@@ -95,7 +95,7 @@ _LISTING = Listing(
 _VALUES = Listing(
     (
         *_ACT,
-        Column("FIELD", lambda row: row["field"]),
+        Column("FIELD", lambda row: row["field"], whole=True),
         Column("OLD", lambda row: cell(row.get("old"))),
         Column("NEW", lambda row: cell(row.get("new"))),
         Column("CUT", lambda row: "yes" if row.get("cut") else "", rank=1),
@@ -133,6 +133,8 @@ def list_activity(context: Context, arguments: Namespace) -> Exit:
         _follow(context, query, limit)
         return Exit.OK
     acts, output = context.client.activity(query, limit=limit), context.output
+    if "job_values" in query:
+        acts = _warning_of_old_server(context, acts)
     if arguments.export:
         for line in csv_lines(acts) if arguments.export == "csv" else map(json_line, acts):
             output.write_utf8(line)
@@ -141,6 +143,13 @@ def list_activity(context: Context, arguments: Namespace) -> Exit:
     else:
         output.rows(acts, _LISTING, "No activity.")
     return Exit.OK
+
+
+def _warning_of_old_server(context: Context, acts: Iterator[Act]) -> Iterator[Act]:
+    for index, act in enumerate(acts):
+        if not index and "changes" not in act:
+            context.note("dkron: this server's release shows no old and new values: upgrade it, or ask another one")
+        yield act
 
 
 def _follow(context: Context, query: dict[str, str], limit: int) -> None:
