@@ -3104,6 +3104,8 @@ paths:
       description: |
         Jobs name it as `{secret: NAME}` in their environment. The value is encrypted in the store and can't be read back. It is used from
         the next run on. Omitted fields stay as they are.
+      parameters:
+        - {$ref: "#/components/parameters/IfNoneMatch"}
       requestBody:
         content:
           application/json:
@@ -3123,6 +3125,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "412": {$ref: "#/components/responses/PreconditionFailed"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "421": {$ref: "#/components/responses/Misdirected"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -3750,6 +3753,11 @@ paths:
                   nullable: true
                   description: With `dry_run`, names of channels that you will create before the jobs.
                   items: {type: string}
+                secrets:
+                  type: array
+                  nullable: true
+                  description: With `dry_run`, names of secrets that you will create before the jobs. Your roles must cover them.
+                  items: {type: string}
       responses:
         "200":
           description: What happened to each job. The server sends it while it writes the jobs.
@@ -4014,7 +4022,7 @@ components:
     IfNoneMatch:
       name: If-None-Match
       in: header
-      description: '`*`: only create the job, and respond with 412 if it already exists.'
+      description: '`*`: only create it, and respond with 412 if it already exists.'
       schema: {type: string}
     RunOnCreate:
       name: runoncreate
@@ -4800,7 +4808,7 @@ components:
           default: missing
           description: When to pull the image.
         registry_user: {type: string, x-type: text, description: 'The user for the image''s registry. Default: the node''s own login.'}
-        registry_password: {type: string, x-type: text, description: 'The password or token for the registry. Write it as {secret: NAME}.'}
+        registry_password: {type: string, x-type: secret, description: 'The password or token for the registry. Write it as {secret: NAME}.'}
         name: {type: string, x-type: text, description: 'The container''s name. Default: one that begins with dkron-.'}
         init: {type: string, x-type: boolean, description: 'Adds a small first process, which passes signals on and reaps processes.'}
         tty: {type: string, x-type: boolean, description: Gives the container a terminal.}
@@ -4846,7 +4854,7 @@ components:
         data: {type: string, x-type: text, description: 'The message, in base64.'}
         attributes: {type: string, x-type: map, description: The attributes of the message.}
         orderingKey: {type: string, x-type: text, description: Messages with the same key are delivered in order.}
-        credentials: {type: string, x-type: text, description: 'The key of a service account, in JSON. None: the node''s credentials.'}
+        credentials: {type: string, x-type: secret, description: 'The key of a service account, in JSON. None: the node''s credentials.'}
         timeout: {type: string, x-type: duration, default: 15s, description: How long Pub/Sub may take to confirm the message.}
         kill_grace: {type: string, x-type: duration, default: 10s, description: How long a run may take to end once it is stopped.}
         kill_on_shutdown: {type: string, x-type: boolean, description: Ends the run when its node's agent is stopped.}
@@ -4899,7 +4907,7 @@ components:
         headers: {type: string, x-type: map, description: The message's headers.}
         tlsEnable: {type: string, x-type: boolean, description: Encrypts the connection.}
         saslUsername: {type: string, x-type: text, description: The user.}
-        saslPassword: {type: string, x-type: text, description: The user's password.}
+        saslPassword: {type: string, x-type: secret, description: The user's password.}
         saslMechanism:
           type: string
           x-type: text
@@ -4947,7 +4955,7 @@ components:
         headers: {type: string, x-type: map, description: The message's headers.}
         jetstream: {type: string, x-type: boolean, description: Succeeds only if a stream has stored the message.}
         userName: {type: string, x-type: text, description: The user.}
-        password: {type: string, x-type: text, description: The user's password.}
+        password: {type: string, x-type: secret, description: The user's password.}
         debug: {type: string, x-type: boolean, description: Adds the log of the connection to the output.}
         tlsInsecureSkipVerify: {type: string, x-type: boolean, description: Accepts any certificate of a broker.}
         tlsCertificateFile: {type: string, x-type: text, description: A PEM file with the client certificate.}
@@ -4964,7 +4972,7 @@ components:
         url: {type: string, x-type: text, description: "Servers, such as amqp://USER:PASSWORD@HOST:5672/VHOST or amqps://\u2026. The first\
             \ that answers is used."}
         userName: {type: string, x-type: text, description: 'The user, instead of the URL''s.'}
-        password: {type: string, x-type: text, description: 'The user''s password, instead of the URL''s.'}
+        password: {type: string, x-type: secret, description: 'The user''s password, instead of the URL''s.'}
         exchange: {type: string, x-type: text, description: 'The exchange. None: the message goes straight to the queue.'}
         queue.name: {type: string, x-type: text, description: 'The queue; with an exchange, the routing key.'}
         queue.create: {type: string, x-type: boolean, description: Creates the queue if it doesn't exist.}
@@ -5026,7 +5034,7 @@ components:
       properties:
         url: {type: string, x-type: text, description: 'The database: sqlite:PATH, postgresql://USER@HOST:PORT/DATABASE or mysql://USER@HOST:PORT/DATABASE.'}
         statement: {type: string, x-type: text, description: One statement in SQL.}
-        password: {type: string, x-type: text, description: 'The password of the database''s user, as a secret.'}
+        password: {type: string, x-type: secret, description: 'The password of the database''s user, as a secret.'}
         format:
           type: string
           x-type: text
@@ -5049,9 +5057,9 @@ components:
         command: {type: string, x-type: text, description: What to run there.}
         env: {type: string, x-type: map, description: Environment variables.}
         input: {type: string, x-type: text, description: The command's standard input.}
-        key: {type: string, x-type: text, description: 'The private key: a file on the node, or a secret. None: the agent user''s own keys.'}
-        passphrase: {type: string, x-type: text, description: 'The passphrase of the private key, as a secret.'}
-        password: {type: string, x-type: text, description: 'The password of the user there, as a secret.'}
+        key: {type: string, x-type: key, description: 'The private key: a file on the node, or a secret. None: the agent user''s own keys.'}
+        passphrase: {type: string, x-type: secret, description: 'The passphrase of the private key, as a secret.'}
+        password: {type: string, x-type: secret, description: 'The password of the user there, as a secret.'}
         known_hosts: {type: string, x-type: text, description: 'The host''s public key, or a file on the node that has it. None: the agent
             user''s ~/.ssh/known_hosts.'}
         shell: {type: string, x-type: boolean, default: 'true', description: 'Runs the command by the host''s /bin/sh. Turn it off for devices
@@ -6350,9 +6358,9 @@ components:
         name: {type: string}
         type:
           type: string
-          enum: [text, integer, number, boolean, duration, size, list, command, map, secret]
+          enum: [text, integer, number, boolean, duration, size, list, command, map, secret, key]
           description: What the text means. Of `list` and `map` it is JSON, or values separated by commas; of `command` it is JSON, or words
-            as in a shell. Only notifiers have a `secret`.
+            as in a shell. Nobody can read back a `secret`, nor a `key` unless it is the path of a file.
         description: {type: string}
         required: {type: boolean}
         default: {type: string, description: The text that means the same as none.}

@@ -20,7 +20,7 @@ from dkronpy.catalog.job_names import job_name
 from dkronpy.history.contract import AuditQuery, Found
 from dkronpy.model.access import Need
 from dkronpy.model.activity import OF_JOBS, Action, AuditEntry, ObjectKind
-from dkronpy.model.job import Edit
+from dkronpy.model.job import Edit, Job
 from dkronpy.model.times import rfc3339
 
 # ---- GET /v1/activity: who did or tried what, newest first. Reads the store and the history.
@@ -223,6 +223,7 @@ def changes(edits: Sequence[Edit]) -> list[ChangeShape]:
     two schedulers are left out, so that it shows as one change."""
     shapes: list[ChangeShape] = []
     before: dict[str, Any] | None = None
+    old: Job | None = None
     for edit in edits:
         if edit.job is not None and edit.job.handover is not None:
             continue
@@ -230,15 +231,16 @@ def changes(edits: Sequence[Edit]) -> list[ChangeShape]:
         if before is None and after is None:
             continue
         differences: dict[str, DifferenceShape] = {}
-        if after is None:
+        if edit.job is None:
             action = "deleted"
         elif before is None:
             action = "created"
         else:
             action = "changed"
+            compared = edit.job.document(old)
             differences = {
-                field: DifferenceShape(before[field], after[field]) for field in after if before[field] != after[field]
+                field: DifferenceShape(before[field], new) for field, new in compared.items() if before[field] != new
             }
         shapes.append(ChangeShape(rfc3339(edit.since), edit.by, action, differences, after))
-        before = after
+        before, old = after, edit.job
     return shapes[::-1]

@@ -21,6 +21,7 @@ from dkronpy.api.definitions import MAX_BODY, MAX_ERRORS, batches, checked_job, 
 from dkronpy.api.job_json import unhurried
 from dkronpy.api.requests import decode, read_body
 from dkronpy.api.schedules import FireShape, next_fires
+from dkronpy.api.secrets import check_covered
 from dkronpy.api.shapes import JOB_FIELDS
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.catalog.writing import EditConflict, JobError, Owned
@@ -110,7 +111,9 @@ class ApplyRoutes:
         if not (wanted.dry_run or caller(request).access.allows(Need.EDIT)):
             raise forbidden(Need.EDIT)
         need = Need.VIEW if wanted.dry_run else Need.EDIT
-        secrets = self._context.usable_secrets(request, need)
+        for name in wanted.secrets:
+            check_covered(request, name, need)
+        secrets = self._context.usable_secrets(request, need).union(wanted.secrets)
         visibility = self._context.visibility(request)
         calendars = self._context.calendars.keys() | wanted.calendars.keys()
         channels = self._context.surroundings_of(visibility).possible_channels(
@@ -174,7 +177,7 @@ class ApplyRoutes:
         changes: list[FieldChangeShape] = []
         if plan.action != "unchanged":
             before = None if old is None else old.document()
-            different = differences(before, plan.job.document(), {**_DEFAULTS, "name": name})
+            different = differences(before, plan.job.document(old), {**_DEFAULTS, "name": name})
             changes = [FieldChangeShape(**change) for change in different]
         fires: dict[str, list[FireShape]] | UnsetType = UNSET
         if exclusions is not None and changes and (old and _timing(old)) != _timing(plan.job):
@@ -286,7 +289,7 @@ def _action(job: Job, stored: Versioned[Job] | None) -> tuple[_Action, str]:
         return "created", ""
     old = stored.value
     kept = replace(job, since=old.since, created=old.created, source=old.source, removed_from=old.removed_from)
-    if kept == old or job.document() == old.document():
+    if kept == old or job.document(old) == old.document():
         return "unchanged", ""
     return ("refused", str(Owned.job(old))) if old.source else ("changed", "")
 

@@ -20,11 +20,13 @@ from dkronpy.model.credentials import no_secret, used_by
 from dkronpy.model.dependency import LoopError, ancestors, generations
 from dkronpy.model.environment import OPTIONS, env_mistakes, parse_environment, secrets_in
 from dkronpy.model.fields import SpecError
+from dkronpy.model.hidden_options import NOTHING_HIDDEN, stand_ins, with_hidden
 from dkronpy.model.job import Job, parse_job
 from dkronpy.model.later_options import later_option
 from dkronpy.model.member import Member, selects_none, split_count
 from dkronpy.model.notification import OWNER
 from dkronpy.model.options import OptionType, boolean, option_types
+from dkronpy.model.plain_secrets import plain_secrets
 from dkronpy.model.processors import PROCESSORS, check
 from dkronpy.model.scalars import text_of
 from dkronpy.model.shell import SHELL, lookalike, needs_shell, shell_syntax
@@ -68,7 +70,7 @@ def checked_job(
     parents. Processors and the executor's options must be valid, except those of `old`. If `tolerant`, as for a
     request to Dkron, only the processors of packages must, and the executor only if the job has options for it.
     Without the field `shadow`, the job keeps that of `old`. It only becomes a shadow if the servers among the `members`
-    know what that is.
+    know what that is. An option that stands for a hidden value gets that of `old`.
 
     When `restoring` a backup or another system's job, everything that Dkron could store is taken (`lenient`), even if
     its runs will fail. Only an unknown executor is not.
@@ -76,6 +78,10 @@ def checked_job(
     Raises SpecError with every problem."""
     if restoring and isinstance(data, dict):
         data, _ = lenient(with_plain_keys(data), stored=True)
+    if isinstance(data, dict) and stand_ins(data):
+        data = data if old is None else with_hidden(data, old)
+        if lost := [(field, NOTHING_HIDDEN) for field in stand_ins(data)]:
+            raise SpecError(lost)
     data, unreadable = _with_offsets(data)
 
     def further(job: Job) -> Iterator[tuple[str, str]]:
@@ -175,7 +181,7 @@ def _without(job: Job, field: str) -> Job:
 
 def warnings_of(job: Job) -> list[tuple[str, str]]:
     """Return likely mistakes in a job that can be stored, as (field, message with the fix)."""
-    warnings = schedule_mistakes(job)
+    warnings = [*schedule_mistakes(job), *plain_secrets(job)]
     nowhere = "has the count 0, which selects no node, so the job never runs: write a count from 1, or set disabled"
     warnings += [(f"tags.{key}", nowhere) for key, tag in job.tags.items() if selects_none(tag)]
     config = job.executor_config

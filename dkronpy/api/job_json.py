@@ -14,6 +14,7 @@ from dkronpy.catalog.chains import blockers, jobs_below
 from dkronpy.catalog.job_names import open_runs, state_of
 from dkronpy.catalog.mirror import Change, Mirror, Versioned
 from dkronpy.catalog.silences import ActiveSilences
+from dkronpy.model.hidden_options import shown_options
 from dkronpy.model.job import Job, JobState
 from dkronpy.planning.exclusions import Exclusions, early_fires
 from dkronpy.planning.fires import readable_schedule
@@ -183,6 +184,9 @@ class JobJson:
                 case "calendars":
                     self.exclusions = self._read_calendars()
                     self._views.clear()
+                case "executors":  # their descriptions say which options are hidden
+                    self._views.clear()
+                    self._texts.clear()
                 case "timezone":
                     self._views.clear()
                     self._silences = None
@@ -210,7 +214,7 @@ class JobJson:
 
 
 def _searched(job: Job) -> str:
-    config = job.executor_config
+    config = shown_options(job, job).get("executor_config", job.executor_config)
     parts = [job.name, job.displayname, job.owner, config.get("command", ""), config.get("url", "")]
     for table in (job.tags, job.metadata):
         parts += [f"{key}={value}" for key, value in table.items()]

@@ -32,7 +32,7 @@ def with_job_values(act: AuditEntry, edits: Sequence[Edit]) -> AuditEntry:
     edit, old = edits[index], edits[index - 1].job if index else None
     if not _is_about(act, old, edit):
         return act
-    before, after = (None if job is None else _values(job) for job in (old, edit.job))
+    before, after = (None if job is None else _values(job, old) for job in (old, edit.job))
     if before is None or after is None:
         before, after = (values and _without_defaults(values) for values in (before, after))
     changes, cut = differences(before, after)
@@ -49,9 +49,9 @@ def _is_about(act: AuditEntry, old: Job | None, edit: Edit) -> bool:
     return act.by == edit.by and act.at - edit.since < SECOND and act.detail in ("", fields)
 
 
-def _values(job: Job) -> FieldValues:
+def _values(job: Job, before: Job | None = None) -> FieldValues:
     """Return a job's fields by their paths, with its secrets and the values of its variables concealed."""
-    document = job.document()
+    document = job.document(before)
     values = dict(by_path(document))
     if text := values.pop("executor_config.env", ""):
         values["executor_config.env"] = _variables(text)

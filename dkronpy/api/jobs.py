@@ -11,7 +11,7 @@ from urllib.parse import quote
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.access import by, check_environment, needs, refuse, writable
+from dkronpy.api.access import by, caller, check_environment, needs, refuse, writable
 from dkronpy.api.answers import FieldError, answer_bytes, encode, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.definitions import checked_job, merged, name_in, names_shadow, warnings_of
@@ -35,7 +35,8 @@ from dkronpy.catalog.jobs import Written, parent_errors
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.model import processors
 from dkronpy.model.access import Need
-from dkronpy.model.fields import SpecError
+from dkronpy.model.fields import SpecError, check_name
+from dkronpy.model.hidden_options import stand_ins, with_hidden
 from dkronpy.model.job import Job
 from dkronpy.model.lenient_options import Notes
 from dkronpy.model.parameter import given
@@ -189,6 +190,8 @@ class JobRoutes:
         stored = self._context.visibility(request).jobs.get(name_in(data) or "")
         expect = expected_revision(request, 0 if stored is None else stored.revision)
         old = None if stored is None else stored.value
+        if stand_ins(data):
+            data = await self._with_hidden(request, data)
         job, amended = self._checked(request, data, old)
         job = self._writable(request, old, job)
         run = "?" in request.raw_path and present(request, "runoncreate")
@@ -211,6 +214,18 @@ class JobRoutes:
         """Like `writable`, for a version that may name other channels and groups."""
         refuse(self._context.surroundings(request).refusals(old, new))
         return new
+
+    async def _with_hidden(self, request: web.Request, data: dict[str, Any]) -> dict[str, Any]:
+        """Return the job with the hidden values that it stands for, each from the newest version that has one and
+        that the caller may edit. So an earlier version can be brought back, also of a deleted job."""
+        try:
+            name = check_name(name_in(data) or "")
+        except ValueError:  # the check of the job says so
+            return data
+        for edit in reversed(await self._jobs.edits(name)):
+            if edit.job is not None and caller(request).access.allows(Need.EDIT, name, edit.job):
+                data = with_hidden(data, edit.job)
+        return data
 
     def _checked(self, request: web.Request, data: dict[str, Any], old: Job | None) -> tuple[Job, Notes]:
         """Return the job, and what was ignored or changed because Dkron takes it. Programs for Dkron send no

@@ -132,7 +132,7 @@ class ExecutorOptionShape(msgspec.Struct, frozen=True):
     name: str
     type: OptionType
     """What the text means. Of `list` and `map` it is JSON, or values separated by commas; of `command` it is JSON, or
-    words as in a shell. Only notifiers have a `secret`."""
+    words as in a shell. Nobody can read back a `secret`, nor a `key` unless it is the path of a file."""
     description: str
     required: bool
     default: str

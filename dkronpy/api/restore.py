@@ -52,8 +52,10 @@ class JobBackup:
         self._batches = self._in_order(mirror)
 
     def _add(self, item: object, mirror: Mirror) -> None:
+        stored = mirror.jobs.get(name_in(item) or "")
+        old = None if stored is None else stored.value
         # `@at` may be in the past, because the backup may contain jobs that have already fired.
-        job, counters = checked_job(item, now=0, members=self._members, restoring=True), parse_counters(item)
+        job, counters = checked_job(item, now=0, old=old, members=self._members, restoring=True), parse_counters(item)
         if job.name in self.jobs:
             raise SpecError([("name", "appears twice in the backup")])
         if (stored := mirror.jobs.get(job.name)) is not None and stored.value.source:

@@ -46,6 +46,12 @@ class SecretShape(msgspec.Struct, frozen=True):
     """Only after a write."""
 
 
+def check_covered(request: web.Request, name: str, need: Need) -> None:
+    """Raise Problem 403 unless the caller's roles cover a secret of this name."""
+    if not caller(request).access.allows(need, name):
+        raise Problem(403, f"your roles cover no secret of the name {name!r}: GET /v1/whoami lists them")
+
+
 class SecretRoutes:
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -76,12 +82,12 @@ class SecretRoutes:
     async def put(self, request: web.Request) -> web.Response:
         """Create or change a secret."""
         name = name_in_path(request, "secret")
-        if not caller(request).access.allows(Need.EDIT, name):
-            raise Problem(403, f"your roles cover no secret of the name {name!r}: GET /v1/whoami lists them")
+        check_covered(request, name, Need.EDIT)
         data = await json_object(request)
         check_names(data, ("value", "description"))
         written = validated(_Written, data)
-        old, new = await self._secrets.put(name, written.value, written.description, by=by(request))
+        create = request.headers.get("If-None-Match") == "*"
+        old, new = await self._secrets.put(name, written.value, written.description, by=by(request), create=create)
         shape = self._shape(request, name, new, self._secrets.users().get(name, ()))
         if written.value is not None and len(written.value) < SHORTEST:
             what = f"has fewer than {SHORTEST} characters, so it is not masked in the output of jobs"

@@ -16,7 +16,7 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from dkronpy.catalog.keys import RecordKind
 from dkronpy.catalog.mirror import Mirror
-from dkronpy.catalog.writing import MOST_NAMED, HasDependents, NamedRecords
+from dkronpy.catalog.writing import MOST_NAMED, EditConflict, HasDependents, NamedRecords
 from dkronpy.model.activity import ObjectKind
 from dkronpy.model.channel import ChannelRecord
 from dkronpy.model.credentials import SecretRecord, no_secret, used_by
@@ -200,11 +200,14 @@ class JobSecrets(SealedRecords[SecretRecord]):
         return {name: sorted(jobs) for name, jobs in users.items()}
 
     async def put(
-        self, name: str, value: str | None, description: str | None, *, by: str
+        self, name: str, value: str | None, description: str | None, *, by: str, create: bool = False
     ) -> tuple[SecretRecord | None, SecretRecord]:
-        """Create or change a secret, and return what it was and is. None keeps what is stored. Raises SpecError."""
+        """Create or change a secret, and return what it was and is. None keeps what is stored. Raises SpecError, and
+        with `create` EditConflict if it exists."""
 
         def make(old: SecretRecord | None) -> SecretRecord:
+            if create and old is not None:
+                raise EditConflict("name", f"secret {name!r} already exists")
             if value is None and old is None:
                 raise SpecError([("value", "is missing: a new secret needs one")])
             text = description if description is not None else old.description if old else ""

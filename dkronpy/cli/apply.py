@@ -259,10 +259,10 @@ class InvalidJob(Exception):
         self.errors = errors
 
 
-def check_job(context: Context, job: Mapping[str, Any]) -> Applied:
-    """Return what writing a job would change. Raises InvalidJob."""
+def check_job(context: Context, job: Mapping[str, Any], secrets: Sequence[str] = ()) -> Applied:
+    """Return what writing a job would change, once these `secrets` exist. Raises InvalidJob."""
     try:
-        return _apply(context, [job], dry_run=True)[0]
+        return _apply(context, [job], dry_run=True, secrets=secrets)[0]
     except Refused as error:
         if error.status != 400 or not error.errors:
             raise

@@ -8,6 +8,7 @@ from dkronpy.cli.apply import InvalidJob, check_job, print_changes
 from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.output import plain
 from dkronpy.cli.parser import add_command, add_escalation, add_pairs
+from dkronpy.cli.secret_files import SecretFiles
 from dkronpy.cli.terminal import show_relative
 from dkronpy.client import Conflict, NotFound
 
@@ -48,6 +49,10 @@ The command runs as in a crontab, through /bin/sh. A job without --schedule and
 A job can run something else than a command: `dkron executor list` shows what, and
 `dkron executor show NAME` the options.
 
+For a key, a password, a token or a URL, write @FILE, as in --option key=@id_rsa
+or --env DB_PASSWORD=@password.txt. The content of the file becomes a secret of
+the job. @- reads standard input.
+
 --set sets any other field of docs/jobs.md; write dots for nested fields. For
 several jobs, or to keep them in files, use `dkron apply`."""
 
@@ -65,6 +70,7 @@ def add_commands_to(group: Subcommands) -> None:
             "dkron job create report --after backup --command /opt/report --tag role=db:1 --retries 2",
             "dkron job create poll --schedule '@every 5m' --command ./poll --option cwd=/srv",
             "dkron job create mail --executor docker --option image=alpine --command 'nc -z mail 25'",
+            "dkron job create load --executor ssh --option host=db1 --option key=@id_ed25519 --command uptime",
             "dkron job create check --executor http --option method=GET --option url=https://example.com/health",
         ],
     )
@@ -104,11 +110,18 @@ def add_commands_to(group: Subcommands) -> None:
 
 def create_job(context: Context, arguments: Namespace) -> Exit:
     name, executor = arguments.name, _executor(context, arguments.executor)
-    job = _definition(arguments)
+    files = SecretFiles(context, name)
+    types = {option["name"]: option["type"] for option in executor["options"]} if executor else {}
+    job = _definition(
+        arguments, files.read("--option", arguments.option, types), files.read("--env", arguments.env, {})
+    )
     exists = CommandError(f"job {name} already exists: change it with `dkron job edit {name}`")
     try:
-        checked = check_job(context, job)
+        checked = check_job(context, job, [*files.secrets])
     except InvalidJob as error:
+        if files.secrets and any(field == "secrets" for field, _ in error.errors):
+            old = f"{context.client.url} runs an older version, which can't check a job with @FILE"
+            raise CommandError(f"{old}: upgrade it, or use `dkron secret set`") from error
         problems = tuple(f"{_option(field)}: {message}" for field, message in error.errors)
         raise CommandError(f"job {name} was not created", Exit.USAGE, problems) from error
     if "problem" in checked:
@@ -117,9 +130,12 @@ def create_job(context: Context, arguments: Namespace) -> Exit:
         raise exists
     if arguments.dry_run:
         print_changes(context, [checked], detailed=True)
+        for secret, new in files.secrets.items():
+            context.note(f"dkron: {new.option} would be in the secret {secret}")
         return Exit.OK
     try:
-        created = context.client.put_job(job, create=True)
+        with files.stored():
+            created = context.client.put_job(job, create=True)
     except Conflict as error:
         raise exists from error
     then = _next_run(created, arguments.after, checked, context.now)
@@ -127,7 +143,8 @@ def create_job(context: Context, arguments: Namespace) -> Exit:
         context.note(f"dkron: warning: no node can run {executor['name']} now: docs/executors.md says what it needs")
     shadow = created.get("shadow")
     step = f"Let it run: dkron job shadow {name} --off" if shadow else f"Run it now: dkron job run {name} --follow"
-    context.output.done(created, f"Created job {name}{' as a shadow' if shadow else ''}. {then}\n{step}")
+    secrets = "".join(f"{new.option} is in the secret {secret}.\n" for secret, new in files.secrets.items())
+    context.output.done(created, f"Created job {name}{' as a shadow' if shadow else ''}. {then}\n{secrets}{step}")
     for warning in checked.get("warnings", ()):
         context.note(plain(f"dkron: warning: {_option(warning['field'])}: {warning['message']}"))
     return Exit.OK
@@ -141,8 +158,8 @@ def _executor(context: Context, name: str) -> Executor | None:
         return None
 
 
-def _definition(arguments: Namespace) -> dict[str, Any]:
-    """Return the job that the options describe."""
+def _definition(arguments: Namespace, options: dict[str, str], env: dict[str, str]) -> dict[str, Any]:
+    """Return the job that the arguments describe. `options` and `env` stand for --option and --env."""
     given = {
         "name": arguments.name,
         "schedule": arguments.schedule or (None if arguments.after else "@manually"),
@@ -151,7 +168,7 @@ def _definition(arguments: Namespace) -> dict[str, Any]:
         "executor": arguments.executor,
         "executor_config.command": arguments.command,
         "executor_config.shell": "true" if arguments.executor == "shell" else None,
-        "executor_config.env": dict(arguments.env) or None,
+        "executor_config.env": env or None,
         "executor_config.timeout": arguments.timeout,
         "executor_config.fail_if": arguments.fail_if,
         "tags": dict(arguments.tag) or None,
@@ -168,7 +185,7 @@ def _definition(arguments: Namespace) -> dict[str, Any]:
     job: dict[str, Any] = {}
     for path, value in (
         *((path.split("."), value) for path, value in given.items()),
-        *((("executor_config", name), value) for name, value in arguments.option),
+        *((("executor_config", name), value) for name, value in options.items()),
         *((path.split("."), value) for path, value in arguments.set),
     ):
         if value is not None:

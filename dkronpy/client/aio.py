@@ -317,16 +317,19 @@ class AsyncClient:
         dry_run: bool = False,
         calendars: Mapping[str, Mapping[str, Any]] | None = None,
         channels: Sequence[str] = (),
+        secrets: Sequence[str] = (),
     ) -> list[Applied]:
         """Create or change the jobs that differ, parents before their dependents. If one is invalid, none is written.
 
-        With `dry_run`, only return what would change. The jobs may then name `calendars` and `channels` that you will
-        create before you apply them."""
+        With `dry_run`, only return what would change. The jobs may then name `calendars`, `channels` and `secrets` that
+        you will create before you apply them."""
         body: dict[str, Any] = {"jobs": jobs, "dry_run": dry_run}
         if calendars:
             body["calendars"] = calendars
         if channels:
             body["channels"] = channels
+        if secrets:
+            body["secrets"] = secrets
         return await self._ask("POST", "/v1/apply", body=encoded(body), headers={"Content-Type": "application/json"})
 
     async def what_if(self, question: Mapping[str, Any]) -> WhatIf:
@@ -451,10 +454,13 @@ class AsyncClient:
         """Return the secrets that your roles cover, without their values."""
         return await self._ask("GET", "/v1/secrets")
 
-    async def put_secret(self, name: str, value: str | None = None, *, description: str | None = None) -> Secret:
-        """Create or change a secret. What is None stays as it is."""
+    async def put_secret(
+        self, name: str, value: str | None = None, *, description: str | None = None, create: bool = False
+    ) -> Secret:
+        """Create or change a secret. What is None stays as it is. With `create`, raise `Conflict` if it exists."""
+        headers = {"If-None-Match": "*"} if create else {}
         body = {"value": value, "description": description}
-        return await self._ask("PUT", f"/v1/secrets/{quote(name, safe='')}", body=body)
+        return await self._ask("PUT", f"/v1/secrets/{quote(name, safe='')}", body=body, headers=headers)
 
     async def delete_secret(self, name: str) -> Secret:
         """Delete a secret, and return it as it was. Raises `Conflict` while jobs use it."""

@@ -319,16 +319,19 @@ class Client:
         dry_run: bool = False,
         calendars: Mapping[str, Mapping[str, Any]] | None = None,
         channels: Sequence[str] = (),
+        secrets: Sequence[str] = (),
     ) -> list[Applied]:
         """Create or change the jobs that differ, parents before their dependents. If one is invalid, none is written.
 
-        With `dry_run`, only return what would change. The jobs may then name `calendars` and `channels` that you will
-        create before you apply them."""
+        With `dry_run`, only return what would change. The jobs may then name `calendars`, `channels` and `secrets` that
+        you will create before you apply them."""
         body: dict[str, Any] = {"jobs": jobs, "dry_run": dry_run}
         if calendars:
             body["calendars"] = calendars
         if channels:
             body["channels"] = channels
+        if secrets:
+            body["secrets"] = secrets
         return self._ask("POST", "/v1/apply", body=encoded(body), headers={"Content-Type": "application/json"})
 
     def what_if(self, question: Mapping[str, Any]) -> WhatIf:
@@ -459,10 +462,13 @@ class Client:
         """Return the secrets that your roles cover, without their values."""
         return self._ask("GET", "/v1/secrets")
 
-    def put_secret(self, name: str, value: str | None = None, *, description: str | None = None) -> Secret:
-        """Create or change a secret. What is None stays as it is."""
+    def put_secret(
+        self, name: str, value: str | None = None, *, description: str | None = None, create: bool = False
+    ) -> Secret:
+        """Create or change a secret. What is None stays as it is. With `create`, raise `Conflict` if it exists."""
+        headers = {"If-None-Match": "*"} if create else {}
         body = {"value": value, "description": description}
-        return self._ask("PUT", f"/v1/secrets/{quote(name, safe='')}", body=body)
+        return self._ask("PUT", f"/v1/secrets/{quote(name, safe='')}", body=body, headers=headers)
 
     def delete_secret(self, name: str) -> Secret:
         """Delete a secret, and return it as it was. Raises `Conflict` while jobs use it."""

@@ -543,8 +543,8 @@ class ExecutorOption(TypedDict):
     name: str
     type: str
     """What the text means. Of `list` and `map` it is JSON, or values separated by commas; of `command` it is JSON, or
-    words as in a shell. Only notifiers have a `secret`. Values: `text`, `integer`, `number`, `boolean`, `duration`,
-    `size`, `list`, `command`, `map`, `secret`."""
+    words as in a shell. Nobody can read back a `secret`, nor a `key` unless it is the path of a file. Values: `text`,
+    `integer`, `number`, `boolean`, `duration`, `size`, `list`, `command`, `map`, `secret`, `key`."""
     description: str
     required: bool
     default: str

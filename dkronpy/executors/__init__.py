@@ -5,6 +5,6 @@ To write one, subclass `Executor` and name the class in an entry point of the gr
 from __future__ import annotations
 
 from dkronpy.executors.contract import Context, Executor, ExecutorOptions, Failed
-from dkronpy.plugins.options import Command, Duration, Size
+from dkronpy.plugins.options import Command, Duration, Secret, Size
 
-__all__ = ["Command", "Context", "Duration", "Executor", "ExecutorOptions", "Failed", "Size"]
+__all__ = ["Command", "Context", "Duration", "Executor", "ExecutorOptions", "Failed", "Secret", "Size"]

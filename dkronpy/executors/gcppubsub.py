@@ -17,7 +17,7 @@ from dkronpy.executors.contract import ExecutorOptions, Failed, missing_package
 from dkronpy.executors.publisher import Request
 from dkronpy.model.environment import secrets_in
 from dkronpy.net.proxies import by_proxy
-from dkronpy.plugins.options import Duration
+from dkronpy.plugins.options import Duration, Secret
 from dkronpy.runner.http_progress import unconnected
 from dkronpy.tls.outgoing import https_context
 
@@ -106,7 +106,7 @@ class PubSubOptions(ExecutorOptions, frozen=True, kw_only=True):
     ordering_key: Annotated[str, "Messages with the same key are delivered in order."] = msgspec.field(
         name="orderingKey", default=""
     )
-    credentials: Annotated[str, "The key of a service account, in JSON. None: the node's credentials."] = ""
+    credentials: Annotated[Secret, "The key of a service account, in JSON. None: the node's credentials."] = ""
     timeout: Annotated[Duration, "How long Pub/Sub may take to confirm the message."] = 15
 
     def __post_init__(self) -> None:

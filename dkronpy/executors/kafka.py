@@ -12,6 +12,7 @@ import msgspec
 from dkronpy.executors.contract import Failed, missing_package
 from dkronpy.executors.publisher import MAYBE, Publisher, PublisherOptions, check_addresses
 from dkronpy.net.hosts import join_host_port
+from dkronpy.plugins.options import Secret
 from dkronpy.tls.outgoing import reason
 
 if TYPE_CHECKING:
@@ -35,7 +36,7 @@ class KafkaOptions(PublisherOptions, frozen=True, kw_only=True):
     headers: Annotated[dict[str, str], "The message's headers."] = {}  # noqa: RUF012
     secure: Annotated[bool, "Encrypts the connection."] = msgspec.field(name="tlsEnable", default=False)
     user: Annotated[str, "The user."] = msgspec.field(name="saslUsername", default="")
-    password: Annotated[str, "The user's password."] = msgspec.field(name="saslPassword", default="")
+    password: Annotated[Secret, "The user's password."] = msgspec.field(name="saslPassword", default="")
     mechanism: Annotated[
         Literal["plain", "sha256", "sha512"], "How the password is proved. plain sends it: use TLS, too."
     ] = msgspec.field(name="saslMechanism", default="sha512")

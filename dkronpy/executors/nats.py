@@ -13,6 +13,7 @@ import msgspec
 from dkronpy.executors.contract import Failed, missing_package
 from dkronpy.executors.publisher import MAYBE, Publisher, PublisherOptions, check_addresses
 from dkronpy.model.environment import secrets_in
+from dkronpy.plugins.options import Secret
 
 if TYPE_CHECKING:
     from nats.aio.client import Client
@@ -30,7 +31,7 @@ class NatsOptions(PublisherOptions, frozen=True, kw_only=True):
     headers: Annotated[dict[str, str], "The message's headers."] = {}  # noqa: RUF012
     jetstream: Annotated[bool, "Succeeds only if a stream has stored the message."] = False
     user: Annotated[str, "The user."] = msgspec.field(name="userName", default="")
-    password: Annotated[str, "The user's password."] = ""
+    password: Annotated[Secret, "The user's password."] = ""
 
     def __post_init__(self) -> None:
         super().__post_init__()

@@ -12,6 +12,7 @@ import msgspec
 from dkronpy.executors.contract import Failed, missing_package
 from dkronpy.executors.publisher import MAYBE, Publisher, PublisherOptions, check_addresses
 from dkronpy.model.environment import secrets_in
+from dkronpy.plugins.options import Secret
 
 if TYPE_CHECKING:
     from aio_pika.abc import AbstractConnection, AbstractExchange
@@ -27,7 +28,7 @@ class RabbitMqOptions(PublisherOptions, frozen=True, kw_only=True):
         str, "Servers, such as amqp://USER:PASSWORD@HOST:5672/VHOST or amqps://…. The first that answers is used."
     ]
     user: Annotated[str, "The user, instead of the URL's."] = msgspec.field(name="userName", default="")
-    password: Annotated[str, "The user's password, instead of the URL's."] = ""
+    password: Annotated[Secret, "The user's password, instead of the URL's."] = ""
     exchange: Annotated[str, "The exchange. None: the message goes straight to the queue."] = ""
     queue: Annotated[str, "The queue; with an exchange, the routing key."] = msgspec.field(name="queue.name")
     create: Annotated[bool, "Creates the queue if it doesn't exist."] = msgspec.field(

@@ -22,6 +22,7 @@ from dkronpy.model import job as model
 from dkronpy.model.dependency import LoopError, ancestors
 from dkronpy.model.executors import EXTERNAL
 from dkronpy.model.fields import SpecError
+from dkronpy.model.hidden_options import shown_options
 from dkronpy.model.notification import OWNER
 from dkronpy.model.requests import Counters, parse_counters, parse_execution
 from dkronpy.model.times import rfc3339
@@ -107,7 +108,10 @@ def plans(client: Client, found: Iterable[Mapped], stored: Mapping[str, Job], *,
     to write come first, parents before their dependents."""
     installed()  # the executors that jobs may have
     here = FiresHere(client, now)
-    made = [_plan(job, stored.get(job.name), here, replace=replace, now=now) for job in with_executors(client, found)]
+    made = [
+        _plan(client, job, stored.get(job.name), here, replace=replace, now=now)
+        for job in with_executors(client, found)
+    ]
     _note_missing(client, made)
     return _ordered(made, stored)
 
@@ -146,7 +150,7 @@ def _set_counterpart(client: Client, plan: Plan) -> None:
         plan.problem = f"it is a shadow, but can't be compared: {error}"
 
 
-def _plan(job: Mapped, stored: Job | None, here: FiresHere, *, replace: bool, now: int) -> Plan:
+def _plan(client: Client, job: Mapped, stored: Job | None, here: FiresHere, *, replace: bool, now: int) -> Plan:
     if job.problem:
         return Plan(job, Action.REFUSED, job.problem)
     if stored is not None:
@@ -162,6 +166,8 @@ def _plan(job: Mapped, stored: Job | None, here: FiresHere, *, replace: bool, no
         return Plan(job, Action.REFUSED, str(error))
     if stored is not None:
         plan.differs = [] if new is None else _differences(model.parse_job(stored).document(), new.document())
+        if new is not None and not plan.differs and shown_options(new, new):
+            plan.differs = _hidden_differences(client, stored, new)
         plan.action = Action.UNCHANGED if not plan.differs else Action.CHANGED if replace else Action.KEPT
         if plan.action is Action.KEPT:
             plan.problem = _difference(job, stored, plan.differs)
@@ -237,6 +243,18 @@ def _differences(old: Mapping[str, Any], new: Json) -> list[str]:
     if "metadata" in changed and _own(old["metadata"]) == _own(new["metadata"]):
         changed.remove("metadata")
     return changed
+
+
+def _hidden_differences(client: Client, stored: Mapping[str, Any], new: model.Job) -> list[str]:
+    """Ask the server in which hidden options a job differs."""
+    asked = {**stored, "executor_config": new.executor_config, "processors": new.processors}
+    try:
+        (row,) = client.apply([asked], dry_run=True)
+    except Refused as error:
+        if error.status != 400:
+            raise
+        return [*shown_options(new, new)]  # an import takes more than `apply`, so they may differ
+    return [change["field"] for change in row["changes"]]
 
 
 def _own(metadata: Mapping[str, str] | None) -> Json:

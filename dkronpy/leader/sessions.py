@@ -13,7 +13,8 @@ from dkronpy.catalog.secrets import Unusable
 from dkronpy.election.clocks import measure
 from dkronpy.leader.history_writer import HistoryWriter, Stored
 from dkronpy.leader.questions import OpenQuestions
-from dkronpy.model.later_options import later_option
+from dkronpy.model import hidden_options
+from dkronpy.model.later_options import in_words, later_option
 from dkronpy.model.member import Member
 from dkronpy.model.options import Description
 from dkronpy.model.order import (
@@ -283,7 +284,7 @@ class Sessions:
             if not dispatch.spool or session is None or session is not planned_for.get(order.node):
                 continue
             if order.node not in self._know_later_options and (option := later_option(order.executor, order.config)):
-                self._refuse(order, f"node {order.node} doesn't know the option {option}: upgrade it")
+                self._refuse(order, f"node {order.node} doesn't know {in_words(option)}: upgrade it")
             elif (ready := self._with_secrets(order, session)) is not None:
                 self._grant(session)  # a slow store may have confirmed the renewal only together with this step
                 session.send(Orders(dispatch.spool, (ready,)))  # together, they might exceed a frame
@@ -295,14 +296,16 @@ class Sessions:
         self._wake()
 
     def _with_secrets(self, order: Order, session: Session) -> Order | None:
-        """Add the secrets that the execution needs. If that is impossible, the attempt fails: return None."""
+        """Add the secrets that the execution needs, and the hidden options, so that the node masks them too. If that is
+        impossible, the attempt fails: return None."""
         names = order.named_secrets
+        hidden = {f"({name})": order.config[name] for name in hidden_options.of_executor(order.executor, order.config)}
         if not names:
-            return order
+            return msgspec.structs.replace(order, secrets=hidden) if hidden else order
         try:
             if session.node not in self._take_secrets:
                 raise Unusable(f"node {session.node} can't take secrets: upgrade it")
-            secrets = {name: self._secret(name) for name in names}
+            secrets = hidden | {name: self._secret(name) for name in names}
         except Unusable as error:
             self._refuse(order, str(error))
             return None

@@ -10,7 +10,6 @@ import msgspec
 
 from dkronpy.model.channel import Channel, record_in
 from dkronpy.model.channel_kinds import KINDS
-from dkronpy.model.options import OptionType
 from dkronpy.model.processors import NOTIFIERS
 
 _Record = TypeVar("_Record", bound=msgspec.Struct)
@@ -47,7 +46,7 @@ def _replaced(record: _Record, path: str, value: object) -> _Record:
 def _is_secret(notifier: str, option: str) -> bool:
     """Whether an option is secret. If the notifier is unknown here, all are."""
     known = NOTIFIERS.known.get(notifier)
-    return known is None or any(one.name == option and one.type is OptionType.SECRET for one in known.options)
+    return known is None or any(one.name == option and one.type.is_secret for one in known.options)
 
 
 def join_secrets(public: Channel, secrets: Secrets) -> Channel:

@@ -13,7 +13,7 @@ from typing import Final, Self
 
 import msgspec
 
-from dkronpy.model.environment import OPTIONS, secrets_in
+from dkronpy.model.environment import options_with_secrets, secrets_in
 from dkronpy.model.job import Job
 
 
@@ -189,10 +189,8 @@ class SecretRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 def used_by(job: Job) -> list[tuple[str, str]]:
     """Return the secrets that a job needs, as (field, name)."""
-    config = job.executor_config
-    texts = [
-        (f"executor_config.{o}", config[o]) for o in OPTIONS.get(job.executor, config) if "{{" in config.get(o, "")
-    ]
+    options = options_with_secrets(job.executor, job.executor_config)
+    texts = [(f"executor_config.{option}", text) for option, text in options.items()]
     for index, entry in enumerate(job.schedules):
         texts += [(f"schedules.{index}.env.{variable}", value) for variable, value in entry.env.items()]
     for index, parameter in enumerate(job.parameters):

@@ -14,7 +14,7 @@ from dkronpy.model.scalars import as_text, kind
 
 _PLACEHOLDER: Final = re.compile(r"\{\{\s*secret:\s*([^\s{}\"]+)\s*\}\}")
 
-OPTIONS: Final = {"shell": ("env",), "http": ("headers", "body"), "external": ()}
+OPTIONS: Final = {"shell": ("env",), "http": ("url", "headers", "body"), "external": ()}
 """The options in a job's `executor_config` that may contain placeholders, by executor. Other executors: all."""
 
 
@@ -34,6 +34,29 @@ def as_placeholder(value: Any) -> Any:
 def secrets_in(text: str) -> list[str]:
     """Return the names of the secrets that a text needs."""
     return _PLACEHOLDER.findall(text) if "{{" in text else []
+
+
+def without_placeholders(text: str, instead: str = "") -> str:
+    return _PLACEHOLDER.sub(instead, text) if "{{" in text else text
+
+
+def options_with_secrets(executor: str, config: Mapping[str, str]) -> dict[str, str]:
+    """Return the options of an `executor_config` that may name secrets."""
+    options = {name: config[name] for name in OPTIONS.get(executor, config) if "{{" in config.get(name, "")}
+    if executor == "http" and not is_url_with_secrets(options.get("url", "")):
+        options.pop("url", None)
+    return options
+
+
+def is_url_with_secrets(url: str) -> bool:
+    """Whether the URL of an `http` job names secrets. Releases up to 0.2.0 store `{{secret:NAME}}` there without asking
+    who may use it, but nothing with a blank. So only the form of `placeholder` counts."""
+    return "{{secret: " in url and bool(secrets_in(url))
+
+
+def with_usual_placeholders(text: str) -> str:
+    """Return the text with each placeholder in the form of `placeholder`."""
+    return _PLACEHOLDER.sub(lambda match: placeholder(match[1]), text) if "{{" in text else text
 
 
 def filled(text: str, secrets: Mapping[str, str]) -> str:

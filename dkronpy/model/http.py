@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
+from dkronpy.model.environment import is_url_with_secrets, without_placeholders
 from dkronpy.model.go_pattern import Pattern, PatternError, compiled
 from dkronpy.model.options import (
     ConfigError,
@@ -53,6 +54,8 @@ class HttpConfig(msgspec.Struct, frozen=True, gc=False):
     """The certificates themselves, instead of a file with them."""
     direct: bool
     """Whether to do without the proxy of the node's environment."""
+    written_url: str = ""
+    """If `url` has the values of secrets: the URL with their names, for messages."""
 
 
 def parse_http(config: Mapping[str, str]) -> HttpConfig:
@@ -62,7 +65,7 @@ def parse_http(config: Mapping[str, str]) -> HttpConfig:
     reader.require("url", "write where to send the request")
     parsed = HttpConfig(
         method=reader.read("method", _method, ""),
-        url=reader.read("url", http_url, ""),
+        url=reader.read("url", _url, ""),
         headers=reader.read("headers", _headers, ()),
         body=reader.read("body", str, ""),
         timeout=reader.read("timeout", parse_duration, 30 * SECOND),
@@ -83,6 +86,18 @@ def parse_http(config: Mapping[str, str]) -> HttpConfig:
     if reader.problems:
         raise ConfigError(reader.problems)
     return parsed
+
+
+def _url(text: str) -> str:
+    """A URL with secrets is checked as far as it is known. One that begins with a secret gets its scheme from there."""
+    if not is_url_with_secrets(text):
+        return http_url(text)
+    sample = without_placeholders(text, "1")
+    try:
+        http_url(f"http://host/{sample}" if text.startswith("{{") else sample)
+    except ValueError:
+        raise ValueError(f"{text[:80]!r} is not a URL: write http://host/path or https://host/path") from None
+    return text
 
 
 def _method(text: str) -> str:

@@ -40,6 +40,7 @@ from dkronpy.model.fields import (
     validated,
 )
 from dkronpy.model.figures import Figures, RunMark
+from dkronpy.model.hidden_options import shown_options
 from dkronpy.model.notification import Flapping, Notify, Outage
 from dkronpy.model.option_texts import options_as_text
 from dkronpy.model.parameter import Parameter, faults
@@ -282,8 +283,10 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
         """Whether the leader decides fires of its schedule."""
         return not (self.disabled or self.parent_job or self.depends_on is not None or self.waits)
 
-    def document(self) -> dict[str, Any]:
+    def document(self, before: Job | None = None) -> dict[str, Any]:
+        """It lacks the values of options that are secrets, but says which differ from those of the version `before`."""
         shown = super().document()
+        shown.update(shown_options(self, before or self))
         if self.empty_concurrency:
             shown["concurrency"] = ""
         return shown

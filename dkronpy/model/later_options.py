@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from dkronpy.model.environment import is_url_with_secrets
 from dkronpy.model.options import GO_TRUE
 
 if TYPE_CHECKING:
@@ -14,4 +15,11 @@ def later_option(executor: str, config: Mapping[str, str]) -> str:
     """Return the name of such an option if the config uses one, else ""."""
     if executor in ("docker", "kubernetes") and config.get("shell") in GO_TRUE:
         return "shell"
+    if executor == "http" and is_url_with_secrets(config.get("url", "")):
+        return "url"
     return "passphrase" if executor == "ssh" and config.get("passphrase") else ""
+
+
+def in_words(option: str) -> str:
+    """Return what such a node doesn't know."""
+    return "secrets in a URL" if option == "url" else f"the option {option}"

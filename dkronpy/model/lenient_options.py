@@ -125,7 +125,7 @@ def _codes(text: str) -> Amendment | None:
 
 
 def _url(text: str) -> Amendment | None:
-    if " " not in text or not re.match(r"https?://[^/\s]+/", text, re.IGNORECASE):
+    if " " not in text or secrets_in(text) or not re.match(r"https?://[^/\s]+/", text, re.IGNORECASE):
         return None
     return Amendment(text.replace(" ", "%20"), "contains spaces, which are sent as %20: write them so")
 

@@ -10,7 +10,7 @@ from typing import Any, Final, cast
 
 import msgspec
 
-from dkronpy.model.environment import as_placeholder, environment_text
+from dkronpy.model.environment import as_placeholder, environment_text, with_usual_placeholders
 from dkronpy.model.executors import BUILT_IN, EXTERNAL, find, known
 from dkronpy.model.options import Description, OptionType, boolean
 from dkronpy.model.scalars import as_choice, as_switch, as_text, kind
@@ -123,6 +123,11 @@ def _text(value: Any) -> Any:
     return _body(as_placeholder(value))
 
 
+def _url(value: Any) -> Any:
+    text = as_placeholder(value)
+    return with_usual_placeholders(text) if isinstance(text, str) else text
+
+
 def _headers(value: Any) -> Any:
     if isinstance(value, str) and value.strip()[:1] not in ("", "[", "{"):
         value = [line.strip() for line in value.split("\n") if line.strip()]
@@ -148,10 +153,12 @@ _BY_TYPE: Final[Mapping[OptionType, Callable[[Any], Any]]] = {
     OptionType.LIST: _texts,
     OptionType.COMMAND: _texts,
     OptionType.MAP: environment_text,
+    OptionType.SECRET: _text,
+    OptionType.KEY: _text,
 }
 _OWN: Final[Mapping[str, _Readers]] = {
     "shell": {"command": _command},
-    "http": {"headers": _headers, "body": _body, "timeout": _seconds, "expectCode": _codes},
+    "http": {"url": _url, "headers": _headers, "body": _body, "timeout": _seconds, "expectCode": _codes},
     "grpc": {"headers": _headers, "timeout": _seconds},
 }
 """The options of which people write other forms than their type has."""

@@ -124,7 +124,13 @@ class OptionType(StrEnum):
     MAP = "map"
     """Texts by name: a JSON object, or NAME=VALUE separated by commas."""
     SECRET = "secret"
-    """A text that nobody can read back. Only notifiers have such options."""
+    """A text that nobody can read back."""
+    KEY = "key"
+    """A private key, which nobody can read back, or the path of a file that has it."""
+
+    @property
+    def is_secret(self) -> bool:
+        return self in (OptionType.SECRET, OptionType.KEY)
 
     @classmethod
     def _missing_(cls, value: object) -> OptionType:
@@ -216,6 +222,7 @@ def _command(text: str) -> tuple[str, ...]:
 _READERS: Final[Mapping[OptionType, Callable[[str], Any]]] = {
     OptionType.TEXT: text_without_nul,
     OptionType.SECRET: text_without_nul,
+    OptionType.KEY: text_without_nul,
     OptionType.INTEGER: _integer,
     OptionType.NUMBER: _number,
     OptionType.BOOLEAN: boolean,

@@ -7,7 +7,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from dkronpy.model.environment import OPTIONS, secrets_in
+from dkronpy.model.environment import options_with_secrets, secrets_in
 from dkronpy.model.execution import State, Usage
 from dkronpy.model.options import Description
 from dkronpy.model.units import SECOND
@@ -35,7 +35,7 @@ class Order(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, array_lik
     processed: bool = False
     """Whether processors or the history need the whole output."""
     secrets: dict[str, str] = {}
-    """The values of the secrets that `config` and `overrides` name, by name."""
+    """The values of the secrets that `config` and `overrides` name, by name. Others are only masked in the output."""
 
     @property
     def key(self) -> Key:
@@ -44,7 +44,7 @@ class Order(msgspec.Struct, frozen=True, gc=False, omit_defaults=True, array_lik
     @property
     def named_secrets(self) -> set[str]:
         """The names of the secrets that the execution needs."""
-        texts = [self.config.get(option, "") for option in OPTIONS.get(self.executor, self.config)]
+        texts = options_with_secrets(self.executor, self.config).values()
         return {name for text in (*texts, *self.overrides.values()) if "{{" in text for name in secrets_in(text)}
 
 

@@ -57,16 +57,17 @@ class UntaggedRequest(Document, frozen=True, gc=False, omit_defaults=True):
 
 class ApplyRequest(Document, frozen=True, gc=False, omit_defaults=True):
     """Jobs, each of which is checked by itself. After a dry run, the client will write the `calendars` (also checked by
-    themselves) and `channels` before the jobs that name them."""
+    themselves), `channels` and `secrets` before the jobs that name them."""
 
     jobs: List[Any]
     dry_run: bool = False
     calendars: Annotated[dict[Name, Any], Field(max_length=MAX_ENTRIES)] = {}
     channels: List[Name] = ()
+    secrets: List[Name] = ()
 
     def check(self) -> None:
-        if (self.calendars or self.channels) and not self.dry_run:
-            raise ValueError("calendars and channels are only for dry_run: write them before the jobs")
+        if (self.calendars or self.channels or self.secrets) and not self.dry_run:
+            raise ValueError("calendars, channels and secrets are only for dry_run: write them before the jobs")
 
 
 # ---- The counters of a job in a backup, which a restore sets again.

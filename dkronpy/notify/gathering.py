@@ -221,10 +221,10 @@ class Gatherer:
         if not facts.detailed or facts.success is None:
             return facts
         changes: list[JobChange] = []
-        before: dict[str, Any] = {}
+        before = None
         for edit in await self._edits(facts.subject.name):
-            after: dict[str, Any] = {} if edit.job is None else edit.job.document()
-            fields = tuple(_changed(before, after)) if before and after else ()
+            after = edit.job
+            fields = tuple(_changed(before.document(), after.document(before))) if before and after else ()
             if fields and edit.since > facts.success.decided:
                 changes.append(JobChange(edit, fields))
             before = after

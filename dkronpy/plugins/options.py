@@ -5,7 +5,7 @@
         count: Annotated[int, "How many packets to send."] = 3
 
 The types are str, int, float, bool, Literal of texts, `Duration`, `Size`, tuple[str, ...], `Command` and
-dict[str, str]; notifiers can also have a `Secret`. A field without a default is required.
+dict[str, str], and `Secret` for passwords and tokens. A field without a default is required.
 `msgspec.field(name="fullName")` gives an option another name than its field.
 """
 
@@ -29,8 +29,12 @@ Size: TypeAlias = Annotated[int, OptionType.SIZE]
 Command: TypeAlias = Annotated[tuple[str, ...], OptionType.COMMAND]
 """A program and its arguments; written as a list, or as words in a shell."""
 Secret: TypeAlias = Annotated[str, OptionType.SECRET]
-"""A text that is encrypted in the store, and that nobody can read back."""
+"""A text that nobody can read back, such as a password or a token."""
+PrivateKey: TypeAlias = Annotated[str, OptionType.KEY]
+"""A private key, which nobody can read back, or the path of a file that has it."""
 
+_SHORTEST_SECRET: Final = 4
+"""Characters. Shorter ones would be found in the words of a message."""
 _T = TypeVar("_T", bound="Options")
 
 
@@ -100,9 +104,14 @@ def read_options(
     name: str, plugin: type[Any], path: str, config: Mapping[str, str]
 ) -> tuple[Any, Sequence[tuple[str, str]]]:
     """Return a plug-in's options in a config; None if there are problems, as (field below `path`, message that names
-    the fix). Ignores unknown ones."""
-    values, problems = describe(name, plugin).read(path, config)
-    return (None, problems) if problems else _made(plugin.Options, values, path)
+    the fix). Ignores unknown ones. No message has the value of a secret."""
+    description = describe(name, plugin)
+    values, problems = description.read(path, config)
+    options, problems = (None, problems) if problems else _made(plugin.Options, values, path)
+    for option in description.options if problems else ():
+        if option.type.is_secret and len(text := config.get(option.name, "")) >= _SHORTEST_SECRET:
+            problems = [(field, what.replace(text, "***").replace(repr(text)[1:-1], "***")) for field, what in problems]
+    return options, problems
 
 
 def _made(options: type[_T], values: Mapping[str, Any], path: str) -> tuple[_T | None, Sequence[tuple[str, str]]]:

@@ -266,13 +266,14 @@ class Executions:
         return returned
 
     def _accept(self, name: str, order: Order) -> LocalExecution:
-        secrets, locked, hosted = (*order.secrets.values(),), b"", False
+        locked, hosted = b"", False
         try:
             order, config = with_secrets(order, parse(order.executor, order.config))
             if isinstance(config, HostedConfig):
                 hosted, (order, config) = True, as_command(order, config)
         except ConfigError as error:
             config = error
+        secrets = (*order.secrets.values(),)
         shell = isinstance(config, ShellConfig)
         if secrets and shell:
             locked, key = lock(secrets)

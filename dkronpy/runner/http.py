@@ -70,7 +70,7 @@ class HttpClient:
                 phase, unreached = waiting
                 text = f"no complete response within {format_duration(config.timeout)}: {phase}"
                 return Outcome(State.TIMED_OUT, text, text, unreached)
-            text = f"{config.method} {_shown(config.url)}: {progress.failure(error)}"
+            text = f"{config.method} {_shown(config.written_url or config.url)}: {progress.failure(error)}"
             return Outcome(State.FAILED, text, text, unconnected(error))
         finally:
             look.cancel()
@@ -92,7 +92,8 @@ class HttpClient:
             trace_request_ctx={"progress": progress},
         ) as response:
             if config.debug:
-                log.info("%s %s answered %d: %s", config.method, config.url, response.status, dict(response.headers))
+                url = config.written_url or config.url
+                log.info("%s %s answered %d: %s", config.method, url, response.status, dict(response.headers))
             with _ending_with_connection(response):
                 async for chunk in response.content.iter_any():
                     write(chunk)

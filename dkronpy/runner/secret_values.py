@@ -6,18 +6,20 @@ import base64
 import hashlib
 import os
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Final, TypeAlias
+from urllib.parse import quote
 
 import msgspec
 
-from dkronpy.model.environment import filled
+from dkronpy.model.environment import filled, is_url_with_secrets, secrets_in
 from dkronpy.model.executors import HostedConfig
 from dkronpy.model.http import HttpConfig
-from dkronpy.model.options import ConfigError
+from dkronpy.model.options import ConfigError, http_url
 from dkronpy.model.order import Order
 from dkronpy.model.shell import ShellConfig
+from dkronpy.net.requests import as_written
 
 # ---- Replaces secrets in the output of a job by `***`, also if they arrive in pieces.
 
@@ -137,12 +139,13 @@ _URL_SAFE: Final = bytes.maketrans(b"+/", b"-_")
 
 KEY: Final = "DKRON_RUN_KEY"
 """The environment variable with the key."""
+_ESCAPED_PART: Final = re.compile(r"://[^/?#]*@|=\{\{[^{}]*\}\}")
 _Config: TypeAlias = ShellConfig | HttpConfig | HostedConfig
 
 
 def with_secrets(order: Order, config: _Config) -> tuple[Order, _Config]:
     """Return the order and its configuration with the values of the secrets. An executor that has a process of its own
-    fills them in itself. Raises ConfigError if some are missing."""
+    fills them in itself. The order's `secrets` are what to mask. Raises ConfigError."""
     if missing := order.named_secrets - order.secrets.keys():
         names = ", ".join(sorted(missing))
         raise ConfigError([("secrets", f"the leader has not sent {names}: its version is too old, so upgrade it")])
@@ -154,7 +157,34 @@ def with_secrets(order: Order, config: _Config) -> tuple[Order, _Config]:
         env = {name: filled(text, secrets) for name, text in config.env.items()}
         return order, msgspec.structs.replace(config, env=env)
     headers = tuple((name, filled(text, secrets)) for name, text in config.headers)
-    return order, msgspec.structs.replace(config, headers=headers, body=filled(config.body, secrets))
+    config = msgspec.structs.replace(config, headers=headers, body=filled(config.body, secrets))
+    if not is_url_with_secrets(config.url):
+        return order, config
+    url, forms = _filled_url(config.url, secrets)
+    order = msgspec.structs.replace(order, secrets=secrets | {f"({index})": form for index, form in enumerate(forms)})
+    return order, msgspec.structs.replace(config, url=url, written_url=config.url)
+
+
+def _filled_url(written: str, secrets: Mapping[str, str]) -> tuple[str, list[str]]:
+    """Return the URL with the values of its secrets, and the forms in which a server may send them back. In the login
+    and after `=`, a value is escaped; elsewhere it may be several parts of the URL. Raises ConfigError."""
+    values = {name: secrets[name].strip() for name in secrets_in(written)}
+    escaped = {name: quote(value, safe=":") for name, value in values.items()}
+    url = filled(_ESCAPED_PART.sub(lambda part: filled(part[0], escaped), written), values)
+    try:
+        return http_url(url), [*escaped.values(), *(form for value in values.values() for form in _as_sent(value))]
+    except ValueError:  # its message has the URL
+        fix = " or ".join(f"dkron secret set {name}" for name in values)
+        raise ConfigError([("executor_config.url", f"is not a URL with its secrets: correct it with {fix}")]) from None
+
+
+def _as_sent(secret: str) -> tuple[str, ...]:
+    """Return what a request has of a secret in its path. Of a whole URL, that is all but the server. Raises
+    ValueError."""
+    if not secret.lower().startswith(("http://", "https://")):
+        return (as_written(f"http://host/{secret}").raw_path_qs[1:],)
+    url = as_written(secret)
+    return url.raw_path_qs, url.raw_path, url.raw_query_string, url.password or ""
 
 
 def lock(secrets: Sequence[str]) -> tuple[bytes, str]:

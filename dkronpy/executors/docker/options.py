@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 from dkronpy.executors.contract import ExecutorOptions
 from dkronpy.model.shell import SH
-from dkronpy.plugins.options import Command, Size
+from dkronpy.plugins.options import Command, Secret, Size
 from dkronpy.tls.outgoing import default_context
 
 # ---- Where the engine listens: what the clients of Docker and Podman use, too.
@@ -137,7 +137,7 @@ class DockerOptions(ExecutorOptions, frozen=True, kw_only=True):
     pids_limit: Annotated[int, "How many processes it may have."] = 0
     pull_policy: Annotated[Literal["missing", "always", "never"], "When to pull the image."] = "missing"
     registry_user: Annotated[str, "The user for the image's registry. Default: the node's own login."] = ""
-    registry_password: Annotated[str, "The password or token for the registry. Write it as {secret: NAME}."] = ""
+    registry_password: Annotated[Secret, "The password or token for the registry. Write it as {secret: NAME}."] = ""
     name: Annotated[str, "The container's name. Default: one that begins with dkron-."] = ""
     init: Annotated[bool, "Adds a small first process, which passes signals on and reaps processes."] = False
     tty: Annotated[bool, "Gives the container a terminal."] = False

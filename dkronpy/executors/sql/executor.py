@@ -18,6 +18,7 @@ import msgspec
 
 from dkronpy.executors.contract import Executor, ExecutorOptions, Failed, missing_package
 from dkronpy.model.environment import secrets_in
+from dkronpy.plugins.options import Secret
 
 # ---- What a database returns for a statement.
 
@@ -260,7 +261,7 @@ class SqlOptions(ExecutorOptions, frozen=True):
         str, "The database: sqlite:PATH, postgresql://USER@HOST:PORT/DATABASE or mysql://USER@HOST:PORT/DATABASE."
     ]
     statement: Annotated[str, "One statement in SQL."]
-    password: Annotated[str, "The password of the database's user, as a secret."] = ""
+    password: Annotated[Secret, "The password of the database's user, as a secret."] = ""
     format: Annotated[Literal["table", "csv", "json"], "How rows are written. json: one object per line."] = "table"
     limit: Annotated[int, "How many rows are written at most."] = 1000
     fail_if: Annotated[

@@ -7,6 +7,7 @@ from typing import Annotated, Final, NamedTuple
 
 from dkronpy.executors.contract import ExecutorOptions
 from dkronpy.model.environment import secrets_in
+from dkronpy.plugins.options import PrivateKey, Secret
 
 _HOST: Final = re.compile(r"(?!-)[\w.:%-]+")
 
@@ -16,9 +17,12 @@ class SshOptions(ExecutorOptions, frozen=True):
     command: Annotated[str, "What to run there."]
     env: Annotated[dict[str, str], "Environment variables."] = {}  # noqa: RUF012
     input: Annotated[str, "The command's standard input."] = ""
-    key: Annotated[str, "The private key: a file on the node, or a secret. None: the agent user's own keys."] = ""
-    passphrase: Annotated[str, "The passphrase of the private key, as a secret."] = ""
-    password: Annotated[str, "The password of the user there, as a secret."] = ""
+    key: Annotated[
+        PrivateKey,
+        "The private key: a file on the node, or a secret. None: the agent user's own keys.",
+    ] = ""
+    passphrase: Annotated[Secret, "The passphrase of the private key, as a secret."] = ""
+    password: Annotated[Secret, "The password of the user there, as a secret."] = ""
     known_hosts: Annotated[
         str, "The host's public key, or a file on the node that has it. None: the agent user's ~/.ssh/known_hosts."
     ] = ""

@@ -69,6 +69,16 @@ def same_as(agent: Agent, dkrons_jobs: list[Any], dkrons_executions: dict[str, l
             same_execution(execution, found)
 
 
+def test_an_import_notices_that_only_a_hidden_password_differs(dkron: Dkron, tmp_path: Path) -> None:
+    def imported(password: str) -> str:
+        config = {"url": "nats://broker:4222", "subject": "a", "password": password}
+        job = {"name": "a", "schedule": "@daily", "executor": "nats", "executor_config": config}
+        (tmp_path / "jobs.json").write_text(json.dumps([job]))
+        return dkron.json("import", "dkron", str(tmp_path / "jobs.json"), "--replace")[0]["action"]
+
+    assert [*map(imported, ("first", "first", "second"))] == ["created", "unchanged", "changed"]
+
+
 def test_imports_the_database_of_dkron_1(agent: Agent, dkron: Dkron) -> None:
     planned = dkron.json("import", "boltdb", str(BOLTDB), "--dry-run")
     assert {job["action"] for job in planned} == {"created"}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import hashlib
 import os
 import signal
@@ -103,8 +104,13 @@ async def url() -> AsyncIterator[str]:
         text = request.headers["Authorization"] + await request.text()
         return web.Response(text=f"{hashlib.sha256(text.encode()).hexdigest()} {text}")
 
+    async def echo(request: web.Request) -> web.Response:
+        login = base64.b64decode(request.headers.get("Authorization", "").removeprefix("Basic ")).decode()
+        return web.Response(text=f"{login == f'ann:{SECRET}'} {request.query.get('t') == SECRET} {request.raw_path}")
+
     application = web.Application()
     application.router.add_post("/", answer)
+    application.router.add_get("/{path:.*}", echo)
     runner = web.AppRunner(application)
     await runner.setup()
     await web.TCPSite(runner, "127.0.0.1", 0).start()
@@ -120,6 +126,33 @@ async def test_a_request_gets_secrets_in_its_headers_and_body(agent: Agent, url:
     digest = hashlib.sha256(sent.encode()).hexdigest()
     assert (ended.state, ended.tail.decode()) == (State.SUCCESS, f"{digest} Bearer ***pw=***&pin=123")
     assert holders(agent) == []
+
+
+async def test_a_url_gets_secrets_and_no_answer_or_error_shows_them(agent: Agent, url: str):
+    async def get(written: str, secret: str = SECRET) -> Ended:
+        order = agent.order("", executor="http", method="GET", url=written, timeout="30s")
+        assert await agent.runner.start([msgspec.structs.replace(order, secrets={"db": secret})]) == {}
+        return await agent.end(order.key)
+
+    ended = await get(url.replace("//", "//ann:{{secret: db}}@") + "/{{secret: db}}?t={{secret: db}}")
+    assert (ended.state, ended.tail) == (State.SUCCESS, b"True True /***?t=***")
+    ended = await get("{{secret: db}}", f"{url}/hooks/hunter2?t=1\n")
+    assert (ended.state, ended.tail) == (State.SUCCESS, b"False False ***")
+    ended = await get(url.replace("http:", "https:") + "/{{secret: db}}", "hunter2" * 30)
+    assert (ended.state, "/{{secret: db}}: no TLS" in ended.error, "hunter2" in str(ended)) == (
+        State.FAILED,
+        True,
+        False,
+    )
+    ended = await get("{{secret: db}}", "hunter2")
+    assert (ended.state, "dkron secret set db" in ended.error, "hunter2" in str(ended)) == (State.FAILED, True, False)
+    assert holders(agent) == []
+
+
+async def test_a_url_that_an_earlier_release_has_stored_gets_no_secret(agent: Agent, url: str):
+    """Nobody has checked whether its author may use the secret."""
+    ended = await agent.end(await start(agent, executor="http", method="GET", url=url + "/{{secret:db}}"))
+    assert ended.tail == b"False False /%7B%7Bsecret:db%7D%7D"
 
 
 async def test_a_placeholder_without_a_value_is_never_used_as_it_is(agent: Agent):

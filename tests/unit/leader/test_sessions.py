@@ -362,3 +362,17 @@ async def test_a_run_fails_if_it_can_not_get_its_secrets(takes_secrets: bool, re
         ended = await bench.eventually(lambda: list(bench.history._executions.values()))
         assert (ended[0].state, reason in ended[0].error) == (State.FAILED, True)
         assert session.orders() == []
+
+
+async def test_a_node_that_can_not_fill_a_url_gets_no_such_order() -> None:
+    async with leading() as bench:
+        await bench.leader._resources.catalog.secrets.put("db", "hunter2", None, by="test")
+        session = bench.leader.sessions.attach("n1", RecordingSession)
+        bench.leader.sessions.receive(session, Inventory("spool", (), takes_secrets=True))
+        config = {"method": "GET", "url": "https://example.com/{{secret: db}}"}
+        await bench.jobs.put(Job("job", 0, schedule="@manually", executor="http", executor_config=config), by="test")
+        await bench.ask()
+        await bench.eventually(lambda: session.orders() or list(bench.history._executions.values()))
+        assert session.orders() == []
+        (ended,) = bench.history._executions.values()
+        assert (ended.state, ended.error) == (State.FAILED, "node n1 doesn't know secrets in a URL: upgrade it")

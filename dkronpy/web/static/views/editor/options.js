@@ -7,6 +7,7 @@ import { Fold } from './fold.js';
 import { Secret } from './secret.js';
 
 const TRUE = new Set(['1', 't', 'true']);
+const HIDDEN = '{{secret: (hidden)}}';
 const EXAMPLES = { duration: 'Such as 10m.', size: 'Such as 512MB.', list: 'One per line.' };
 
 /** `docker_host` and `dockerHost` as `Docker host`. */
@@ -39,6 +40,8 @@ function inputOf({ type, choices, required, default: usual }, text, write) {
     case 'list':
       return { kind: 'items', rows: 2, shown: itemsOf(text), write: (items) => write(items.length ? JSON.stringify(items) : undefined) };
     case 'text':
+    case 'secret':
+    case 'key':
       return { kind: 'lines', rows: 1, wide: required || text.includes('\n'), shown: text };
     default:
       return { kind: 'text', shown: text };
@@ -53,13 +56,14 @@ function Option({ form, path, option, has }) {
     const words = name === 'env' ? {} : { label, one: 'Pair', help: description };
     return html`<${Environment} form=${form} path=${place} asText required=${required} ...${words} />`;
   }
-  if (type === 'secret') return html`<${Secret} form=${form} path=${place} label=${label} set=${has(place)} removed=${required ? undefined : ''} required=${required} help=${description} />`;
-  const input = inputOf(option, textOf(valueAt(form.draft, place)), (text) => form.change(place, text));
-  const help = [description, !usual && EXAMPLES[type]].filter(Boolean).join(' ');
+  if (type === 'secret' && has) return html`<${Secret} form=${form} path=${place} label=${label} set=${has(place)} removed=${required ? undefined : ''} required=${required} help=${description} />`;
+  const text = textOf(valueAt(form.draft, place));
+  const input = inputOf(option, text, (changed) => form.change(place, changed));
+  const help = [description, text === HIDDEN && (form.editing ? 'The value is never shown. Leave this as it is to keep it.' : 'The value is not copied: enter it again.'), !usual && EXAMPLES[type]].filter(Boolean).join(' ');
   return html`<${Field} form=${form} field=${{ path: place, label, help, required, placeholder: usual, ...input }} />`;
 }
 
-/** `path`: where they are in the draft. `has(path)`: whether the server has a secret. */
+/** `path`: where they are in the draft. `has(path)`: whether the server has a channel's secret. A job shows a text in place of one. */
 export function Options({ form, path, options, has }) {
   return options.map((option) => html`<${Option} key=${option.name} form=${form} path=${path} option=${option} has=${has} />`);
 }

@@ -11,6 +11,8 @@ import { ChangedRuns } from './whatif.js';
 
 const COUNT = 8;
 const PAUSE = 250;
+const NEEDED = { shell: ['command'], http: ['method', 'url'] };
+const NAME = /^[\p{Ll}0-9_-]{1,64}$/u;
 const TIMING = ['name', 'schedule', 'schedules', 'spread', 'calendars', 'blackouts', 'timezone', 'hash', 'hash_id', 'starts_at', 'expires_at'];
 const STARTING = [...TIMING.filter((field) => field !== 'name'), 'parent_job', 'depends_on', 'disabled', 'shadow'];
 
@@ -72,10 +74,10 @@ function placed(problems = [], standing) {
 }
 
 /** The server's warnings about what the draft runs. `described`: its executor, if that is neither shell nor http. */
-export function useCommandWarnings({ executor, executor_config: config }, described) {
-  const needed = executor === 'shell' ? ['command'] : described?.options.filter((option) => option.required).map((option) => option.name);
-  const complete = needed?.every((name) => String(config?.[name] ?? '').trim());
-  const job = { name: 'preview', schedule: '@manually', executor, executor_config: config };
+export function useCommandWarnings({ name, executor, executor_config: config }, described) {
+  const needed = NEEDED[executor] ?? described?.options.filter((option) => option.required).map((option) => option.name);
+  const complete = needed?.every((option) => String(config?.[option] ?? '').trim());
+  const job = { name: NAME.test(name ?? '') ? name : 'job', schedule: '@manually', executor, executor_config: config };
   const asked = useSettled(complete ? JSON.stringify({ jobs: [job], dry_run: true }) : '');
   const { data, error } = useLoad((signal) => (asked ? post('apply', JSON.parse(asked), { signal }) : Promise.resolve([])), [asked]);
   return (!error && data?.[0]?.warnings) || [];
