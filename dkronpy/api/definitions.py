@@ -22,7 +22,7 @@ from dkronpy.model.environment import OPTIONS, env_mistakes, parse_environment, 
 from dkronpy.model.fields import SpecError
 from dkronpy.model.hidden_options import NOTHING_HIDDEN, stand_ins, with_hidden
 from dkronpy.model.job import Job, parse_job
-from dkronpy.model.later_options import later_option
+from dkronpy.model.later_options import in_words, later_option
 from dkronpy.model.member import Member, selects_none, split_count
 from dkronpy.model.notification import OWNER
 from dkronpy.model.options import OptionType, boolean, option_types
@@ -101,7 +101,7 @@ def checked_job(
             known = old is not None and later_option(old.executor, old.executor_config) == option
             if not known and (names := servers_before_shadows(members())):
                 fix = f"upgrade {', '.join(names)} first"
-                yield f"executor_config.{option}", f"servers of an earlier release would let nodes ignore it: {fix}"
+                yield f"executor_config.{option}", f"servers of an earlier release don't know {in_words(option)}: {fix}"
         if job.processors and not restoring:
             changed = {n: new for n, new in job.processors.items() if old is None or old.processors.get(n) != new}
             yield from check({n: new for n, new in changed.items() if not tolerant or n in PROCESSORS.known})

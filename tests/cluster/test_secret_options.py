@@ -19,8 +19,7 @@ PACKAGE = '''
 import hashlib
 from typing import Annotated
 
-from dkronpy.executors import Executor, ExecutorOptions, Failed
-from dkronpy.plugins import Secret
+from dkronpy.executors import Executor, ExecutorOptions, Failed, Secret
 
 
 class CarelessOptions(ExecutorOptions, frozen=True):
@@ -73,9 +72,9 @@ def test_nothing_shows_an_option_that_is_a_secret(make_agent: Callable[..., Agen
             answered += answer.status == 200
             said.append(f"{path} {answer.body.decode()}")
     assert answered > 50
-    said.append(str(agent.get("/v1/activity?job_values=true")))
-    for command in ("job list", "job show a", "job explain a", "execution list", "job logs a", "activity"):
+    for command in ("job list", "job show a", "job explain a", "execution list", "job logs a", "activity --values"):
         said += [dkron(*command.split(), "--format=pretty"), dkron(*command.split(), "--format", "json")]
+    said.append(dkron("activity", "--export", "csv"))
     dkron("report", str(tmp_path / "report"))
     said += [path.read_text() for path in (file, agent.log, *(tmp_path / "report").rglob("*.html"))]
     assert [text[:60] for text in said if VALUE in text] == []

@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from dkronpy.model.hidden_options import HIDDEN
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.cluster.dashboard.test_forms import choose, shows_error
 
@@ -65,3 +66,26 @@ def test_a_job_gets_a_secret_that_nobody_can_read(dashboard: Dashboard) -> None:
     browser.click('button[aria-label="Delete shop-db"]')
     browser.click("dialog button", "Delete")
     browser.shows("shop-db was deleted.", "No secrets yet")
+
+
+def test_the_form_warns_of_a_plain_password_and_keeps_it_without_showing_it(dashboard: Dashboard) -> None:
+    browser, server = dashboard.browser, dashboard.server
+    config = {"url": "sqlite:/none.db", "statement": "SELECT 1", "password": "hunter2"}
+    job = {"name": "query", "schedule": "@manually", "executor": "sql", "executor_config": config}
+    server.call("POST", "/v1/jobs", job)
+    dashboard.open("/edit/query")
+    browser.find("#field-executor_config-password-help", "Leave this as it is to keep it")
+    browser.find("#field-executor_config-password-warning", "dkron secret set query-password")
+    assert browser.script("return document.querySelector('#field-executor_config-password').value") == HIDDEN
+    browser.fill("#field-executor_config-statement", "SELECT 2")
+    browser.click("button", "Save…")
+    browser.click("dialog button", "Save")
+    browser.shows("query was changed.")
+    config["statement"] = "SELECT 2"
+    (row,) = server.call("POST", "/v1/apply", {"jobs": [job], "dry_run": True})
+    assert row["action"] == "unchanged"
+
+    dashboard.open("/new?from=query")
+    browser.click("button", "Create")
+    shows_error(browser, "executor_config.password", "write the value again")
+    assert browser.refused(400) >= 1

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -265,7 +266,8 @@ def test_jobs_keep_dkrons_executors(agent: Agent, dkron: Dkron, tmp_path: Path) 
     file = tmp_path / "jobs.json"
     file.write_text(json.dumps(written))
     dkron("import", "dkron", str(file))
-    same_as(agent, written, {})
+    hidden = re.sub(r'([Pp]assword": ")[^"]+', r"\1{{secret: (hidden)}}", json.dumps(written))
+    same_as(agent, json.loads(hidden), {})
     assert {job["action"] for job in dkron.json("import", "dkron", str(file))} == {"unchanged"}
 
 

@@ -347,7 +347,7 @@ async def test_a_node_gets_no_option_that_it_would_ignore(executor: str, option:
         assert session.orders() == []
         sessions.receive(session, Inventory("spool", (), knows_later_options=True))
         sessions.send_orders([Dispatch(order, "spool")], sessions.current())
-        assert session.orders() == [order]
+        assert [sent.config for sent in session.orders()] == [order.config]
 
 
 @pytest.mark.parametrize(("takes_secrets", "reason"), [(True, "there is no secret 'db'"), (False, "upgrade it")])

@@ -131,6 +131,7 @@ def test_defaults_of_http():
         certificate="",
         key="",
         authorities="",
+        authorities_pem="",
         direct=False,
     )
 
