@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import Any, Final, Protocol, cast
 
 from dkronpy.model import executors
 from dkronpy.model.environment import placeholder, without_placeholders
@@ -13,9 +13,6 @@ from dkronpy.model.options import Description, OptionType
 from dkronpy.model.passwords import has_private_key, is_secret_name
 from dkronpy.model.processors import PROCESSORS, READERS
 from dkronpy.model.scalars import as_choice
-
-if TYPE_CHECKING:
-    from dkronpy.model.job import Job
 
 HIDDEN: Final = placeholder("(hidden)")
 """It names a secret that can't exist, so servers of earlier releases refuse to store it in place of the value."""
@@ -63,7 +60,18 @@ def _is_file(type: OptionType, text: str) -> bool:
 # ---- Showing a job.
 
 
-def shown_options(job: Job, before: Job) -> dict[str, Any]:
+class Configured(Protocol):
+    """The part of a job that has options."""
+
+    @property
+    def executor(self) -> str: ...
+    @property
+    def executor_config(self) -> Mapping[str, str]: ...
+    @property
+    def processors(self) -> Mapping[str, Mapping[str, str]]: ...
+
+
+def shown_options(job: Configured, before: Configured) -> dict[str, Any]:
     """Return those fields of a job that have hidden values, without them. A value is `CHANGED` if the version `before`
     has another hidden one."""
     fields: dict[str, Any] = {}
@@ -94,7 +102,7 @@ def stand_ins(data: Mapping[str, Any]) -> list[str]:
     return fields
 
 
-def with_hidden(data: dict[str, Any], old: Job) -> dict[str, Any]:
+def with_hidden(data: dict[str, Any], old: Configured) -> dict[str, Any]:
     """Return a job's JSON object with the values of `old` that it stands for. A value never gets into another option or
     to another executor, where it might be shown."""
     data = {**data}

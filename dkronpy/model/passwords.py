@@ -7,12 +7,14 @@ from typing import Final
 
 from dkronpy.model.environment import without_placeholders
 
-HINT: Final = re.compile(r"pass|pwd|secret|token|key|cred|auth|cookie|sig|@|hooks|_live_|gh._|pat[-_]|xox|dkron_")
+HINT: Final = re.compile(
+    r"pass|pwd|secret|token|key|cred|auth|cookie|sig|@|hooks|_live_|gh._|pat[-_]|xox|dkron_|curl|mysql"
+)
 """Whatever this module recognises has one of these in its name or its text, in lower case."""
 
 _WORD_BREAK: Final = re.compile(r"[\W_]+|(?<=[a-z0-9])(?=[A-Z])")
 _NAME: Final = re.compile(
-    r"(?:passw(?:or)?d|passphrase|secret|token|\b(?:ssh|db)?pass|\w pwd|\bcredentials?|\bauthorization|\bcookie"
+    r"(?:passw(?:or)?d|passphrase|secret|(?<!page )token|\b(?:ssh|db)?pass|\w pwd|\bcredentials?|\bauthorization|\bcookie"
     r"|\b(?:api|secret|private|access|auth|account|license|signing|encryption|master|subscription) ?key(?: base)?)$"
 )
 """The end of a name, with blanks between its words."""
@@ -27,8 +29,12 @@ _KNOWN_TOKEN: Final = re.compile(
     r"\b(?:gh[pousr]_|github_pat_|glpat-|xox[abps]-|[sr]k_live_)[\w-]{20}|\bdkron_[\w-]{43}(?![\w-])"
     r"|hooks\.slack\.com/services/\w+/\w+/\w{20}|[?&](?:sig|X-Amz-Signature)=[\w%]{20}"
 )
-_LOGIN: Final = re.compile(r"://[^\s/:@]{0,200}:([^\s/@]{1,200})@|\w:([^\s/@:]{1,200})@(?:tcp|unix)\(")
-"""The password in a URL, or in a DSN of Go."""
+_LOGIN: Final = re.compile(
+    r"://[^\s/:@]{0,200}:([^\s/@]{1,200})@|\w:([^\s/@:]{1,200})@(?:tcp|unix)\("
+    r"""|\bcurl [^|;\n]{0,200}?(?:-u|--user) ["']?[\w.@-]{1,80}:["']?([^\s"'])"""
+    r"""|\bmysql\w{0,9} (?:[^|;&\n]{0,200}? )?-p["']?([^\s"'])"""
+)
+"""The password in a URL, in a DSN of Go, or in the arguments of curl and MySQL's programs."""
 _ASSIGNED: Final = re.compile(
     r"""(?<![\w.-])([\w.-]{1,80}+)(?:=["']?([^\s"'&;,)]{0,200})|"\s{0,9}:\s{0,9}"([^"]{0,200}))"""
     r"""|(?<![\w-])((?i:authorization|x-[\w-]{1,40}|private-token)): ([^"'\n]{0,200})"""
@@ -54,7 +60,7 @@ def is_password(name: str, text: str) -> bool:
 def contains_password(text: str) -> bool:
     """Whether a text, such as a URL or a command, probably has one inside."""
     text = without_placeholders(text, "$")
-    if _KNOWN_TOKEN.search(text) or any((login[1] or login[2])[0] not in "$`<{*" for login in _LOGIN.finditer(text)):
+    if _KNOWN_TOKEN.search(text) or any("".join(login)[0] not in "$`<{*" for login in _LOGIN.findall(text)):
         return True
     return any(
         is_password(f"db {name}" if name.lower() == "pwd" else name or header, value or field or line)

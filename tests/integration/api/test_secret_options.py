@@ -65,6 +65,8 @@ async def ask(api: TestClient, method: str, path: str, body: object = None) -> A
         ("shell", {"command": "date", "env": {"DEPLOY": KEY}}, "env"),
         ("shell", {"command": "date", "env": {"GH": "ghp_hunter2" + "a" * 29}}, "env"),
         ("shell", {"command": "mysqldump --password=hunter2 app"}, "command"),
+        ("shell", {"command": "mysqldump -u app -phunter2 app"}, "command"),
+        ("shell", {"command": "curl -fsS -u app:hunter2 https://a/"}, "command"),
         ("shell", {"command": "curl -H 'Authorization: Bearer hunter2' https://a/"}, "command"),
     ],
 )
@@ -110,6 +112,7 @@ async def test_what_only_looks_like_a_password_gets_no_warning(api: TestClient) 
         "SSH_PRIVATE_KEY": "~/.ssh/id",
     }
     command = 'PGPASSWORD="$PASSWORD" psql --password-file=x; curl -H "Authorization: Bearer $T" https://u:${P}@a/'
+    command += '?page_token=abc; mysql -p"$PASSWORD" -e x; curl -u "app:$PASSWORD" https://a/; mkdir -pv x'
     assert "warnings" not in await create(api, executor_config={"command": command, "shell": True, "env": env})
     plain = await create(api, "job2", **ssh(key="/etc/dkron/id", password={"secret": "db"}))
     assert "warnings" not in plain
