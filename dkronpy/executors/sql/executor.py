@@ -7,48 +7,19 @@ import operator
 import re
 import sys
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from decimal import Decimal, InvalidOperation
 from importlib import import_module
 from io import StringIO
-from typing import Annotated, Any, Final, Literal, NamedTuple, TypeAlias
+from typing import Annotated, Any, Final, Literal, NamedTuple
 
 import msgspec
 
 from dkronpy.executors.contract import Executor, ExecutorOptions, Failed, missing_package
+from dkronpy.executors.sql.transaction import UNCONFIRMED, Changed, Row, Rows, Transaction
 from dkronpy.model.environment import secrets_in
 from dkronpy.plugins.options import Secret
-
-# ---- What a database returns for a statement.
-
-AT_ONCE: Final = 1000
-"""How many rows are in memory at a time."""
-
-Row: TypeAlias = Sequence[Any]
-
-
-class Rows(NamedTuple):
-    """The rows, in parts of up to `AT_ONCE`."""
-
-    columns: Sequence[str]
-    parts: AsyncIterator[Sequence[Row]]
-
-
-class Changed(NamedTuple):
-    """The statement returns no rows. `count`: how many it has changed; None if that makes no sense."""
-
-    count: int | None
-
-
-Execute: TypeAlias = Callable[[str], Awaitable[Rows | Changed]]
-"""Runs one statement in a transaction, which is committed at the end of its block."""
-
-
-def failed(database: str, error: object) -> Failed:
-    """Return the failure for an error of a database, or for its text."""
-    return Failed(f"{database}: {str(error).strip() or type(error).__name__}")
-
 
 # ---- Writes rows as text.
 
@@ -289,31 +260,49 @@ class SqlOptions(ExecutorOptions, frozen=True):
 # ---- How a statement runs, and what becomes of its answer.
 
 _DRIVERS: Final = {"postgresql": "asyncpg", "mysql": "asyncmy"}
+_CHANGES: Final = re.compile(r"\b(?:insert|update|delete|merge|returning)\b", re.IGNORECASE)
+"""Marks statements for which a rollback is worth a line."""
 
 
 class Sql(Executor[SqlOptions]):
     """Runs a statement on PostgreSQL, MySQL, MariaDB or SQLite, and writes its rows."""
 
     async def run(self) -> None:
-        async with self._transaction() as execute:
-            answer = await execute(self.options.statement)
-            if isinstance(answer, Rows):
-                check = Check(self.options.fail_if, answer.columns)
-                count = await self._write(answer, check)
-            else:
-                check = Check(self.options.fail_if)
-                count = answer.count or 0
-                _print("done" if answer.count is None else f"{count} row{'s'[: count != 1]} changed")
-            if problem := check.result(count):
-                raise Failed(problem)
+        async with self._transaction() as transaction:
+            changed: Changed | None = None
+            try:
+                answer = await transaction.execute(self.options.statement)
+                if isinstance(answer, Changed):
+                    changed = answer
+                await self._take(answer)
+                await transaction.commit()
+            except BaseException:
+                if why := await transaction.abandon():
+                    if why != UNCONFIRMED:
+                        _report(changed)
+                    _print(f"dkron: changes may remain: {why}")
+                elif changed is not None or _CHANGES.search(self.options.statement):
+                    _print("dkron: rolled back: the database is as it was")
+                raise
+            _report(changed)
 
-    def _transaction(self) -> AbstractAsyncContextManager[Execute]:
-        """Open the database. Its changes are undone if the block raises an exception."""
+    async def _take(self, answer: Rows | Changed) -> None:
+        """Write the answer's rows. Raises Failed if it meets the job's condition."""
+        if isinstance(answer, Rows):
+            check = Check(self.options.fail_if, answer.columns)
+            count = await self._write(answer, check)
+        else:
+            check, count = Check(self.options.fail_if), answer.count or 0
+        if problem := check.result(count):
+            raise Failed(problem)
+
+    def _transaction(self) -> AbstractAsyncContextManager[Transaction]:
+        """Open the database."""
         name = DATABASES[self.options.url.partition(":")[0]]
         if name in _DRIVERS and (missing := missing_package(_DRIVERS[name], name)):
             raise Failed(missing)
         module = import_module(f"dkronpy.executors.sql.{name}")
-        transaction: Callable[[SqlOptions], AbstractAsyncContextManager[Execute]] = module.transaction
+        transaction: Callable[[SqlOptions], AbstractAsyncContextManager[Transaction]] = module.transaction
         return transaction(self.options)
 
     async def _write(self, answer: Rows, check: Check) -> int:
@@ -333,6 +322,11 @@ class Sql(Executor[SqlOptions]):
         if count > limit:
             _print(f"dkron: only the first {limit} rows are written: see the option limit")
         return count
+
+
+def _report(changed: Changed | None) -> None:
+    if changed is not None:
+        _print("done" if changed.count is None else f"{changed.count} row{'s'[: changed.count != 1]} changed")
 
 
 def _print(text: str, end: str = "\n") -> None:

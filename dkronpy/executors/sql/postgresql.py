@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import asynccontextmanager
-from functools import partial
 from typing import Final
 
 import asyncpg
-from asyncpg.transaction import Transaction
+from asyncpg.transaction import Transaction as Changes
 
-from dkronpy.executors.sql.executor import AT_ONCE, Changed, Execute, Row, Rows, SqlOptions, failed
+from dkronpy.executors.sql.executor import SqlOptions
+from dkronpy.executors.sql.transaction import ALONE, AT_ONCE, UNCONFIRMED, Changed, Row, Rows, Transaction, failed
 from dkronpy.tls.outgoing import reason
 
 _PATIENCE: Final = 30
@@ -23,16 +23,14 @@ _ALONE: Final = (asyncpg.ActiveSQLTransactionError, asyncpg.InvalidTransactionTe
 
 
 @asynccontextmanager
-async def transaction(options: SqlOptions) -> AsyncGenerator[Execute]:
+async def transaction(options: SqlOptions) -> AsyncGenerator[Transaction]:
     """Connect to the server."""
     try:
         connection = await _connect(options)
         try:
             changes = connection.transaction()
             await changes.start()
-            yield partial(_execute, connection, changes)
-            if connection.is_in_transaction():
-                await changes.commit()
+            yield _PostgresTransaction(connection, changes)
         finally:
             await connection.close(timeout=_PATIENCE)  # undoes what is not committed
     except (asyncpg.PostgresError, asyncpg.InterfaceError, OSError, ValueError, OverflowError) as error:  # of the port
@@ -56,18 +54,35 @@ async def _connect(options: SqlOptions) -> asyncpg.Connection:
         raise failed("PostgreSQL", f"no connection to {server[1]} ({why})") from error
 
 
-async def _execute(connection: asyncpg.Connection, changes: Transaction, statement: str) -> Rows | Changed:
-    prepared = await connection.prepare(statement, name="")
-    if columns := prepared.get_attributes():
-        return Rows([column.name for column in columns], _parts(prepared))
-    try:
-        await prepared.fetch()
-        status = prepared.get_statusmsg()
-    except _ALONE:
-        await changes.rollback()
-        status = await connection.execute(statement)
-    count = status.rpartition(" ")[2]
-    return Changed(int(count) if count.isdecimal() else None)
+class _PostgresTransaction(Transaction):
+    def __init__(self, connection: asyncpg.Connection, changes: Changes) -> None:
+        self._connection = connection
+        self._changes = changes
+
+    async def execute(self, statement: str) -> Rows | Changed:
+        prepared = await self._connection.prepare(statement, name="")
+        if columns := prepared.get_attributes():
+            return Rows([column.name for column in columns], _parts(prepared))
+        try:
+            await prepared.fetch()
+            status = prepared.get_statusmsg()
+        except _ALONE:
+            await self._changes.rollback()
+            self._lasting = ALONE
+            status = await self._connection.execute(statement)
+        count = status.rpartition(" ")[2]
+        return Changed(int(count) if count.isdecimal() else None)
+
+    async def commit(self) -> None:
+        if not self._connection.is_in_transaction():
+            return
+        self._lasting = UNCONFIRMED
+        try:
+            await self._changes.commit()
+        except asyncpg.PostgresError as error:
+            if error.severity_en == "ERROR":  # a refusal, and not the end of the connection
+                self._lasting = ""
+            raise
 
 
 async def _parts(prepared: asyncpg.PreparedStatement) -> AsyncIterator[Sequence[Row]]:

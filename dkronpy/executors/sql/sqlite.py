@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 import sqlite3
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from pathlib import Path
 from typing import Final, ParamSpec, TypeVar
 
 from dkronpy.executors.contract import Failed
-from dkronpy.executors.sql.executor import AT_ONCE, Changed, Execute, Row, Rows, SqlOptions, failed
+from dkronpy.executors.sql.executor import SqlOptions
+from dkronpy.executors.sql.transaction import ALONE, AT_ONCE, UNCONFIRMED, Changed, Row, Rows, Transaction, failed
 
 _BUSY: Final = 10
 """Seconds to wait for other writers."""
@@ -20,17 +21,15 @@ T = TypeVar("T")
 
 
 @asynccontextmanager
-async def transaction(options: SqlOptions) -> AsyncGenerator[Execute]:
+async def transaction(options: SqlOptions) -> AsyncGenerator[Transaction]:
     """Open the file, which must exist."""
     path = options.url.partition(":")[2]
     try:
         connection = _open(path)
         try:
             connection.execute("BEGIN")
-            database = _Database(connection)
-            yield database.execute
-            if connection.in_transaction:
-                await database.call(connection.execute, "COMMIT")
+            with closing(connection.cursor()) as cursor:
+                yield _SqliteTransaction(connection, cursor)
         finally:
             connection.close()  # undoes what is not committed
     except (sqlite3.Error, sqlite3.Warning) as error:
@@ -53,11 +52,12 @@ def _text(data: bytes) -> str:
     return data.decode(errors="replace")
 
 
-class _Database:
-    def __init__(self, connection: sqlite3.Connection) -> None:
+class _SqliteTransaction(Transaction):
+    def __init__(self, connection: sqlite3.Connection, cursor: sqlite3.Cursor) -> None:
         self._connection = connection
+        self._cursor = cursor
 
-    async def call(self, work: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    async def _call(self, work: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Do work in a thread. If the caller is cancelled, interrupt it and wait for its end."""
         working = asyncio.create_task(asyncio.to_thread(work, *args, **kwargs))
         try:
@@ -68,17 +68,28 @@ class _Database:
             raise
 
     async def execute(self, statement: str) -> Rows | Changed:
+        cursor = self._cursor
         try:
-            cursor = await self.call(self._connection.execute, statement)
+            await self._call(cursor.execute, statement)
         except sqlite3.OperationalError as error:
             if "within a transaction" not in str(error):  # VACUUM, among others
                 raise
-            self._connection.execute("ROLLBACK")
-            cursor = await self.call(self._connection.execute, statement)
+            cursor.execute("ROLLBACK")
+            self._lasting = ALONE
+            await self._call(cursor.execute, statement)
         if not cursor.description:
             return Changed(cursor.rowcount if cursor.rowcount >= 0 else None)
-        return Rows([column[0] for column in cursor.description], self._parts(cursor))
+        return Rows([column[0] for column in cursor.description], self._parts())
 
-    async def _parts(self, cursor: sqlite3.Cursor) -> AsyncIterator[Sequence[Row]]:
-        while part := await self.call(cursor.fetchmany, AT_ONCE):
+    async def _parts(self) -> AsyncIterator[Sequence[Row]]:
+        while part := await self._call(self._cursor.fetchmany, AT_ONCE):
             yield part
+
+    async def commit(self) -> None:
+        self._cursor.close()  # unread rows would prevent the commit
+        try:
+            await self._call(self._connection.commit)
+        except asyncio.CancelledError:
+            if not self._connection.in_transaction:
+                self._lasting = UNCONFIRMED
+            raise

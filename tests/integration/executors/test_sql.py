@@ -19,6 +19,7 @@ from tests.support.databases import MariaDb, Postgres, fresh
 from tests.support.servers import shared
 
 DATABASES = ("sqlite", "postgresql", "mariadb")
+UNDONE = b"dkron: rolled back: the database is as it was\n"
 
 
 def execution(url, statement, **options):
@@ -101,7 +102,137 @@ async def test_a_condition_is_about_all_rows(url):
 async def test_a_condition_undoes_changes(url, capsysbinary):
     with pytest.raises(Failed, match=r"^fail_if: rows is 3$"):
         await run(url, "DELETE FROM person", fail_if="rows > 2")
+    assert capsysbinary.readouterr().out == UNDONE
     assert len(await people(url, capsysbinary)) == 3
+
+
+async def test_returned_rows_are_not_taken_for_changed_ones(url, capsysbinary):
+    with pytest.raises(Failed, match=r"^fail_if: rows is 3$"):
+        await run(url, "DELETE FROM person RETURNING id", fail_if="rows > 2", format="csv")
+    assert capsysbinary.readouterr().out == b"id\n1\n2\n3\n" + UNDONE
+    assert len(await people(url, capsysbinary)) == 3
+
+
+async def test_a_failed_check_that_only_reads_has_nothing_to_undo(url, capsysbinary):
+    with pytest.raises(Failed, match="there is no column total"):
+        await run(url, "SELECT id FROM person", fail_if="total > 2")
+    assert capsysbinary.readouterr().out == b""
+
+
+@pytest.mark.parametrize("url", ["postgresql"], indirect=True)
+async def test_a_commit_that_is_refused(url, capsysbinary):
+    await run(url, "ALTER TABLE person ADD PRIMARY KEY (id)")
+    await run(url, "CREATE TABLE pet (owner INTEGER REFERENCES person DEFERRABLE INITIALLY DEFERRED)")
+    await run(url, "INSERT INTO pet VALUES (1)")
+    capsysbinary.readouterr()
+    with pytest.raises(Failed, match="violates foreign key"):
+        await run(url, "DELETE FROM person")
+    assert capsysbinary.readouterr().out == UNDONE
+    assert len(await people(url, capsysbinary)) == 3
+
+
+@pytest.mark.parametrize("url", ["postgresql"], indirect=True)
+async def test_a_commit_without_an_answer(url, capsysbinary):
+    body = "BEGIN PERFORM pg_terminate_backend(pg_backend_pid()); RETURN NULL; END"
+    await run(url, f"CREATE FUNCTION leave() RETURNS trigger LANGUAGE plpgsql AS '{body}'")
+    when = "AFTER DELETE ON person INITIALLY DEFERRED FOR EACH ROW"
+    await run(url, f"CREATE CONSTRAINT TRIGGER leave {when} EXECUTE FUNCTION leave()")
+    capsysbinary.readouterr()
+    with pytest.raises(Failed):
+        await run(url, "DELETE FROM person")
+    assert capsysbinary.readouterr().out == b"dkron: changes may remain: the commit was not confirmed\n"
+
+
+@pytest.mark.parametrize("url", ["sqlite"], indirect=True)
+async def test_a_commit_that_a_reader_prevents(url, capsysbinary, monkeypatch):
+    monkeypatch.setattr("dkronpy.executors.sql.sqlite._BUSY", 0)
+    with closing(sqlite3.connect(url.partition(":")[2])) as reader:
+        reader.executescript("BEGIN; SELECT * FROM person")
+        with pytest.raises(Failed, match="locked"):
+            await run(url, "DELETE FROM person")
+    assert capsysbinary.readouterr().out == UNDONE
+    assert len(await people(url, capsysbinary)) == 3
+
+
+@pytest.mark.parametrize("url", ["sqlite"], indirect=True)
+async def test_a_change_that_returns_more_rows_than_are_read(url, capsysbinary):
+    numbers = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 3000)"
+    await run(url, f"{numbers} INSERT INTO person SELECT i, 'new' FROM n RETURNING id")
+    await run(url, "SELECT count(*) AS total FROM person", format="csv")
+    assert capsysbinary.readouterr().out.endswith(b"total\n3003\n")
+
+
+@pytest.mark.parametrize("url", ["postgresql"], indirect=True)
+async def test_a_procedure_that_commits_and_then_fails(url, capsysbinary):
+    with pytest.raises(Failed, match="too late"):
+        await run(url, "DO $$ BEGIN DELETE FROM person; COMMIT; RAISE 'too late'; END $$")
+    assert capsysbinary.readouterr().out == b"dkron: changes may remain: the statement ran outside of a transaction\n"
+    assert await people(url, capsysbinary) == []
+
+
+@pytest.mark.parametrize("url", ["mariadb"], indirect=True)
+@pytest.mark.parametrize(
+    ("engine", "statement", "output", "left"),
+    [
+        ("InnoDB", "DELETE FROM person; SELECT * FROM nobody", "dkron: rolled back", 3),
+        ("InnoDB", "DELETE FROM person; CREATE TABLE a (b INT); SELECT c", "dkron: changes may remain: MySQL has", 0),
+        ("InnoDB", "DELETE FROM person; COMMIT", "3 rows changed\ndkron: changes may remain: MySQL has", 0),
+        ("MyISAM", "DELETE FROM person", "3 rows changed\ndkron: changes may remain: tables without", 0),
+        ("MyISAM", "DELETE FROM person; SELECT c", "dkron: changes may remain: tables without", 0),
+    ],
+)
+async def test_what_mysql_can_undo(url, capsysbinary, engine, statement, output, left):
+    await run(url, f"ALTER TABLE person ENGINE = {engine}")
+    capsysbinary.readouterr()
+    with pytest.raises(Failed):
+        await run(url, statement, fail_if="rows > 2")
+    assert capsysbinary.readouterr().out.decode().startswith(output)
+    assert len(await people(url, capsysbinary)) == left
+
+
+@pytest.mark.parametrize("url", ["mariadb"], indirect=True)
+async def test_the_loser_of_a_deadlock(url, capsysbinary):
+    await run(url, "ALTER TABLE person ADD PRIMARY KEY (id)")
+    other = await asyncmy.connect(**connect_options(url) | {"autocommit": False})
+    await other.query("INSERT INTO person SELECT seq, 'new' FROM seq_10_to_99")  # the smaller transaction loses
+    loser = asyncio.create_task(run(url, "DELETE FROM person WHERE id = 1; DELETE FROM person WHERE id = 10"))
+    watcher = await asyncmy.connect(**connect_options(url) | {"autocommit": True})
+    async with asyncio.timeout(30), watcher.cursor() as cursor:
+        await cursor.execute("SET SESSION TRANSACTION ISOLATION LEVEL READ UNCOMMITTED")
+        while await cursor.execute("SELECT 1 FROM person WHERE id = 1"):  # noqa: ASYNC110
+            await asyncio.sleep(0.02)
+    capsysbinary.readouterr()
+    await other.query("DELETE FROM person WHERE id = 1")
+    for connection in (other, watcher):
+        connection.close()
+    with pytest.raises(Failed, match="Deadlock"):
+        await loser
+    assert capsysbinary.readouterr().out == UNDONE
+
+
+@pytest.mark.parametrize("url", ["mariadb"], indirect=True)
+async def test_a_statement_may_choose_its_isolation(url, capsysbinary):
+    await run(url, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; DELETE FROM person")
+    assert await people(url, capsysbinary) == []
+
+
+@pytest.mark.parametrize("url", ["mariadb"], indirect=True)
+@pytest.mark.parametrize(
+    ("engine", "output", "left"), [("InnoDB", UNDONE, 3), ("MyISAM", b"dkron: changes may remain: tables without", 0)]
+)
+async def test_a_run_that_is_ended_after_its_first_statement(url, capsysbinary, engine, output, left):
+    await run(url, f"ALTER TABLE person ENGINE = {engine}")
+    started = execution(url, "DELETE FROM person; SELECT sleep(60); DROP TABLE person")
+    started.task = asyncio.create_task(started.run())
+    sleeping = "SELECT id FROM information_schema.processlist WHERE db = database() AND state = 'User sleep'"
+    async with asyncio.timeout(30):
+        while b"{" not in capsysbinary.readouterr().out:
+            await run(url, sleeping, format="json")
+    await started.end(10)
+    with pytest.raises(asyncio.CancelledError):
+        await started.task
+    assert capsysbinary.readouterr().out.startswith(output)
+    assert len(await people(url, capsysbinary)) == left
 
 
 async def test_a_mistake_is_explained(url):
@@ -139,6 +270,7 @@ async def test_a_run_that_is_ended_changes_nothing(url, capsysbinary):
     await started.end(10)
     with pytest.raises(asyncio.CancelledError):
         await started.task
+    assert capsysbinary.readouterr().out in (UNDONE, b"")  # nothing if it was still connecting
     await run(url, "DELETE FROM person WHERE id = 1")  # waits while the statement goes on
     assert time.monotonic() - begun < 30
     assert await people(url, capsysbinary) == ["-", "Zoë"]
