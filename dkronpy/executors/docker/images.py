@@ -114,16 +114,16 @@ async def provide(engine: Engine, options: DockerOptions) -> None:
     try:
         for _ in range(_ATTEMPTS - 1):
             with suppress(AwayError):
-                return await _pull(engine, name, auth)
+                return await _pull(engine, name, auth, options.registry_user)
             print(f"dkron: the engine has stopped while it pulled {name}: waiting for it")
             await engine.get_when_back("/version")
-        await _pull(engine, name, auth)
+        await _pull(engine, name, auth, options.registry_user)
     except AwayError as error:
         raise Failed(f"can't pull {name}: {error}: see its log, and start it again") from error
 
 
-async def _pull(engine: Engine, image: str, auth: str) -> None:
-    """Raises AwayError, Failed."""
+async def _pull(engine: Engine, image: str, auth: str, user: str) -> None:
+    """`user` is the job's own, if it has one. Raises AwayError, Failed."""
     headers = {"X-Registry-Auth": auth} if auth else {}
     try:
         async with await engine.open("POST", "/images/create", headers=headers, fromImage=image) as response:
@@ -136,7 +136,7 @@ async def _pull(engine: Engine, image: str, auth: str) -> None:
     if problem.endswith("context canceled"):  # what an engine says that shuts down
         raise AwayError("the engine has cancelled the pull")
     if problem:
-        raise Failed(f"can't pull {image}: {problem}: {_fix(problem, logged_in=bool(auth))}")
+        raise Failed(f"can't pull {image}: {problem}: {_fix(problem, auth, user)}")
 
 
 def tagged(image: str) -> str:
@@ -173,10 +173,11 @@ async def _follow(events: aiohttp.StreamReader, image: str) -> str:
     return ""
 
 
-def _fix(problem: str, *, logged_in: bool) -> str:
+def _fix(problem: str, auth: str, user: str) -> str:
     text = problem.lower()
     if any(word in text for word in ("unauthorized", "denied", "no basic auth", "authentication required")):
-        return f"{'check' if logged_in else 'write'} registry_user and registry_password, and check the image's name"
+        verb = "check" if user else "renew the node's login with `docker login` or write" if auth else "write"
+        return f"{verb} registry_user and registry_password, and check the image's name"
     if "not found" in text or "manifest unknown" in text:
         return "check the image's name and tag"
     return "check that this node reaches the registry"

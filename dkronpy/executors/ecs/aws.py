@@ -25,6 +25,7 @@ _UNANSWERED: Final = (
     *(exceptions.ConnectionError, exceptions.HTTPClientError, exceptions.CredentialRetrievalError),
     *(aiohttp.ClientError, TimeoutError),
 )
+_WRONG_CREDENTIALS: Final = ("UnrecognizedClientException", "InvalidSignatureException", "ExpiredTokenException")
 
 
 class AwsError(Exception):
@@ -41,6 +42,8 @@ class AwsError(Exception):
         said = response.get("Error", {}).get("Message") or " ".join(str(error).split()) or type(error).__name__
         if isinstance(error, exceptions.NoCredentialsError):
             said = "this node has no credentials for AWS: give its machine a role, or its agent an access key"
+        elif self.code in _WRONG_CREDENTIALS:
+            said = f"{said.rstrip('.')}: correct or renew the node's credentials for AWS"
         elif self.code == "AccessDeniedException":
             said = f"{said.rstrip('.')}: give the node's credentials the rights in docs/executors.md"
         super().__init__(f"{right}: {said}")

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import TYPE_CHECKING, Final, cast
 
 import asyncssh
 
@@ -35,7 +35,7 @@ async def connect(address: Address, options: SshOptions) -> asyncssh.SSHClientCo
             address.host,
             address.port or (),
             username=address.user or (),
-            password=options.password or None,
+            password=partial(login.send_password, options.password) if options.password else None,
             passphrase=options.passphrase or None,
             **_keys(options),
             known_hosts=login.known,
@@ -134,11 +134,10 @@ class _Login(_KnownHosts):
     def password_auth_requested(self) -> None:
         self._takes_passwords = True
 
-    def kbdint_challenge_received(
-        self, name: str, instructions: str, lang: str, prompts: Sequence[tuple[str, bool]]
-    ) -> Any:
-        self._takes_passwords |= bool(prompts)
-        return super().kbdint_challenge_received(name, instructions, lang, prompts)
+    def send_password(self, password: str) -> str:
+        """Called when the host asks for the password, also by a question of its own."""
+        self._takes_passwords = True
+        return password
 
     def rejection(self, address: Address, options: SshOptions) -> str:
         """Return what the host has rejected, with the fix."""

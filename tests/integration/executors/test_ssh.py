@@ -230,13 +230,31 @@ class Device(asyncssh.SSHServer):
         return (username, password) == ("admin", "geheim")
 
 
-async def test_a_device_with_a_password(server, capsysbinary):
+class Prompter(asyncssh.SSHServer):
+    """It only takes the password as the answer to a question."""
+
+    def kbdint_auth_supported(self):
+        return True
+
+    def get_kbdint_challenge(self, username, lang, submethods):
+        return "", "", "", [("Password:", False)]
+
+    def validate_kbdint_response(self, username, responses):
+        return list(responses) == ["geheim"]
+
+
+@pytest.mark.parametrize("asks", [False, True], ids=["password", "keyboard-interactive"])
+async def test_a_device_with_a_password(server, capsysbinary, asks):
     def answer(process):
         process.stdout.write(f"did {process.command}\n")
         process.exit(0)
 
     async with await asyncssh.listen(
-        "127.0.0.1", 0, server_factory=Device, server_host_keys=[server.host_key], process_factory=answer
+        "127.0.0.1",
+        0,
+        server_factory=Prompter if asks else Device,
+        server_host_keys=[server.host_key],
+        process_factory=answer,
     ) as device:
         options = {"host": f"admin@127.0.0.1:{device.get_port()}", "key": "", "shell": False}
         assert await run("/system backup save", password="geheim", **options) == 0

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from botocore.exceptions import NoCredentialsError
+from botocore.exceptions import ClientError, NoCredentialsError
 
 from dkronpy.executors import Context, Failed, found
 from dkronpy.executors.ecs.aws import AwsError
@@ -148,6 +148,12 @@ def test_a_node_without_credentials():
     error = AwsError("ecs:RunTask", NoCredentialsError())
     assert str(error).startswith("ecs:RunTask: this node has no credentials for AWS: give its machine a role")
     assert not error.passing
+
+
+def test_wrong_credentials_are_called_so():
+    answer = {"Error": {"Code": "UnrecognizedClientException", "Message": "The token is invalid."}}
+    error = AwsError("ecs:RunTask", ClientError(answer, "RunTask"))
+    assert str(error) == "ecs:RunTask: The token is invalid: correct or renew the node's credentials for AWS"
 
 
 def test_limits_only_allow_it_by_name():

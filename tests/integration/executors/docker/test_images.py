@@ -52,6 +52,13 @@ async def test_a_wrong_login(run, image):
     assert output.endswith("check registry_user and registry_password, and check the image's name")
 
 
+async def test_a_wrong_login_of_the_node(run, image, tmp_path):
+    kept = {"auths": {REGISTRY: {"auth": base64.b64encode(b"anna:wrong").decode()}}}
+    (tmp_path / "config.json").write_text(json.dumps(kept))
+    _, output = await run(image=image, command="echo, hi")
+    assert "renew the node's login with `docker login`" in output
+
+
 async def test_a_missing_tag(run, image):
     code, output = await run(image=f"{image}.1", command="echo, hi", **LOGIN)
     assert code == 1
