@@ -27,27 +27,34 @@ RESTLESS: Final = (
 def items(low: int, high: int, names: tuple[str, ...] = ()) -> st.SearchStrategy[str]:
     """Generate an item of a field that all implementations read alike."""
     value = st.integers(low, high)
-    ends = st.tuples(value, value).filter(lambda pair: pair[0] < pair[1])
+    ends = st.integers(low, high - 1).flatmap(lambda first: st.tuples(st.just(first), st.integers(first + 1, high)))
     plain = value.map(str) if not names else value.map(lambda number: names[number - low])
     ranges = ends.map(lambda pair: f"{pair[0]}-{pair[1]}")
     steps = st.tuples(ends, st.integers(1, 5)).map(lambda drawn: f"{drawn[0][0]}-{drawn[0][1]}/{drawn[1]}")
     return st.one_of(plain, value.map(str), ranges, steps)
 
 
+def fixed(low: int, high: int, often: list[str], names: tuple[str, ...] = ()) -> st.SearchStrategy[str]:
+    """Generate one of `often`, or a list without a wildcard."""
+    return st.sampled_from(often) | st.lists(items(low, high, names), min_size=1, max_size=3).map(",".join)
+
+
 def field(low: int, high: int, often: list[str], names: tuple[str, ...] = ()) -> st.SearchStrategy[str]:
-    lists = st.lists(items(low, high, names), min_size=1, max_size=3).map(",".join)
     stars = st.integers(1, high - low + 1).map(lambda step: f"*/{step}")
-    return st.one_of(st.just("*"), st.sampled_from(often), lists, stars)
+    return st.one_of(st.just("*"), fixed(low, high, often, names), stars)
 
 
 MONTHS: Final = ("JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC")
 WEEKDAYS: Final = ("SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT")
-minutes = field(0, 59, ["0", "30", "0,30", "*/15", "59"])
-hours = field(0, 23, ["0", "1", "2", "3", "0-3", "1,2", "*/2"])
+MINUTES: Final = ["0", "30", "0,30", "59"]
+HOURS: Final = ["0", "1", "2", "3", "0-3", "1,2"]
+minutes = field(0, 59, [*MINUTES, "*/15"])
+hours = field(0, 23, [*HOURS, "*/2"])
 days = field(1, 31, ["*", "L", "1", "29", "31"])
 months = field(1, 12, ["*", "2"], MONTHS)
 weekdays = field(0, 6, ["*", "5L", "1#1", "SUN#5", "7"], WEEKDAYS)
 five = st.tuples(minutes, hours, days, months, weekdays).map(" ".join)
+at_fixed_times = st.tuples(fixed(0, 59, MINUTES), fixed(0, 23, HOURS), days, months, weekdays).map(" ".join)
 often = st.tuples(minutes, hours, field(1, 31, ["*"]), st.just("*"), field(0, 6, ["*"])).map(" ".join)
 six = st.tuples(field(0, 59, ["0", "*"]), often).map(" ".join)
 
@@ -110,7 +117,7 @@ def compare_with_cronsim(text: str, name: str, second: int) -> None:
     assert found == (None if wanted is None else wanted * NS)
 
 
-@given(text=five.filter(lambda text: not any(word.startswith("*") for word in text.split()[:2])), moment=moments())
+@given(text=at_fixed_times, moment=moments())
 def test_cronsim_agrees_on_fixed_times(text, moment):
     compare_with_cronsim(text, *moment)
 
