@@ -6,11 +6,10 @@ import { href } from '../../core/router.js';
 import { now, relative, show, span } from '../../core/time.js';
 import { counted } from '../../core/words.js';
 import { attempt, Dialog } from '../../parts/dialog.js';
+import { nodePath } from '../../parts/node-actions.js';
 import { Card, Failure } from '../../parts/page.js';
 
 const FRESH = 15_000;
-
-export const nodePath = (name) => `nodes/${encodeURIComponent(name)}`;
 
 /** Loads again as time passes, because fires do. */
 const useImpact = (name) => useLoad((signal) => get(`${nodePath(name)}/impact`, {}, { signal }), [name, Math.floor(now.value / FRESH)]);

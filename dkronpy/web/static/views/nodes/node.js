@@ -1,20 +1,20 @@
 // The page of one node: its executions, the jobs that can run there, draining and silences.
 import { html, useState } from '../../lib.js';
 import { may } from '../../core/access.js';
-import { get, post } from '../../core/api.js';
+import { get } from '../../core/api.js';
 import { useEvents } from '../../core/live.js';
 import { useLoad, useThrottled } from '../../core/load.js';
 import { period } from '../../core/period.js';
 import { href, route, setQuery } from '../../core/router.js';
 import { show } from '../../core/time.js';
-import { attempt } from '../../parts/dialog.js';
+import { nodePath, undrain } from '../../parts/node-actions.js';
 import { Card, Empty, Facts, Failure, Heading } from '../../parts/page.js';
 import { NodeState, Tags } from '../../parts/node.js';
 import { PeriodFilter } from '../../parts/period.js';
 import { StateFilter } from '../../parts/run-filters.js';
 import { RunPages } from '../../parts/run-pages.js';
 import { SilenceButton, SilenceList, silencesOf } from '../../parts/silences.js';
-import { DrainDialog, nodePath, Stranded } from './impact.js';
+import { DrainDialog, Stranded } from './impact.js';
 
 export function Node({ name }) {
   const path = nodePath(name);
@@ -28,15 +28,15 @@ export function Node({ name }) {
     close();
     reload();
   };
-  const undrain = async () => {
-    await attempt(() => post(`${path}/undrain`), `${name} is back in service.`);
+  const putBack = async () => {
+    await undrain(name);
     reload();
   };
   const silences = silencesOf('nodes', name);
   return html`<${Heading} title=${name} crumbs=${html`<a href=${href(['nodes'])}>Nodes</a>`} aside=${node && html`<${NodeState} node=${node} />`}>
       <a class="button" href=${href(['timeline'], { by: 'node', node: name })}>Timeline</a>
       ${node && html`<${SilenceButton} kind="nodes" name=${name} />`}
-      ${node && may('admin') && html`<button type="button" class="button" onClick=${node.drained ? undrain : () => setQuery({ dialog: 'drain' })}>${node.drained ? 'Undrain' : 'Drain…'}</button>`}
+      ${node && may('admin') && html`<button type="button" class="button" onClick=${node.drained ? putBack : () => setQuery({ dialog: 'drain' })}>${node.drained ? 'Undrain' : 'Drain…'}</button>`}
     <//>
     ${error && html`<${Failure} error=${error} />`}
     ${dialog === 'drain' && node && !node.drained && may('admin') && html`<${DrainDialog} name=${name} onDone=${drained} onClose=${close} />`}

@@ -1,14 +1,15 @@
 // What the search can do, as far as the roles allow it. A `harmful` result is never selected by itself.
 import { may } from '../../core/access.js';
-import { get, post } from '../../core/api.js';
+import { get } from '../../core/api.js';
 import { helping } from '../../core/keys.js';
 import { overview } from '../../core/live.js';
 import { theme } from '../../core/prefs.js';
 import { href } from '../../core/router.js';
 import { linkHere } from '../../core/saved-views.js';
 import { copy } from '../../parts/copy.js';
-import { attempt, openDialog } from '../../parts/dialog.js';
+import { openDialog } from '../../parts/dialog.js';
 import { endAfterAsking, turn } from '../../parts/job-actions.js';
+import { undrain } from '../../parts/node-actions.js';
 import { PauseDialog } from '../../parts/pause.js';
 import { runJob, startsHere } from '../../parts/run-job.js';
 import { askToSave } from '../../parts/saved-views.js';
@@ -43,8 +44,7 @@ export async function jobActions(job, verbs, signal) {
 // ---- With a node
 
 export function nodeActions({ name, drained }) {
-  const undrain = () => attempt(() => post(`nodes/${encodeURIComponent(name)}/undrain`), `${name} is back in service.`);
-  const change = drained ? { title: `Undrain ${name}`, act: undrain } : { title: `Drain ${name}`, href: href(['nodes', name], { dialog: 'drain' }) };
+  const change = drained ? { title: `Undrain ${name}`, act: () => undrain(name) } : { title: `Drain ${name}`, href: href(['nodes', name], { dialog: 'drain' }) };
   return [
     may('admin') && { ...change, also: 'node', icon: 'nodes', harmful: true },
     may('edit-all') && { title: `Silence ${name}`, also: 'node', icon: 'bell-off', harmful: true, act: () => askToSilence({ kind: 'nodes', names: [name] }) },
