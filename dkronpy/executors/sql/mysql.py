@@ -53,6 +53,12 @@ async def _skip_rest(cursor: Cursor) -> None:
         pass
 
 
+def _forget_rows(connection: Any) -> None:
+    """After an error among the rows, older versions of asyncmy expect more of them, and warn."""
+    if connection._result is not None:
+        connection._result.unbuffered_active = False
+
+
 class _MysqlTransaction(Transaction):
     """It begins with the savepoint `dkron`, which is gone once MySQL has committed by itself."""
 
@@ -103,6 +109,7 @@ class _MysqlTransaction(Transaction):
         try:
             if not self._ended:
                 await self._interrupt()
+            _forget_rows(self._connection)
             await self._connection.query("ROLLBACK TO SAVEPOINT dkron")
             warnings: Sequence[Row] = await self._connection.show_warnings() or ()
         except (errors.MySQLError, OSError) as error:

@@ -150,7 +150,7 @@ class _Login(_KnownHosts):
             hint = "" if options.key or options.passphrase else "; for an encrypted key, write passphrase"
             said.append(f"rejects the {'key' if options.key else 'keys of the agent user'}: {fix}{hint}")
         elif keys:
-            said.append("takes no keys" + ": write password" * (self._takes_passwords and not password))
+            said.append("takes no keys" + ": write password" * (not password))
         if password and self._takes_passwords:
             said.append("rejects the password: check password and the user's name")
         elif password:
