@@ -320,6 +320,26 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         "507": {$ref: "#/components/responses/Full"}
 
+  /v1/people/{person}:
+    delete:
+      tags: [access]
+      operationId: endPerson
+      x-needs: admin
+      summary: End the sessions and signed links of somebody who leaves, and revoke the token of their name.
+      parameters:
+        - {name: person, in: path, required: true, schema: {type: string, minLength: 1}, description: The name under which their changes are recorded.}
+      responses:
+        "200":
+          description: What has ended, and what they may still have.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Leaver"}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/Full"}
+
   /v1/overview:
     get:
       tags: [cluster]
@@ -769,11 +789,11 @@ paths:
       tags: [access]
       operationId: revokeToken
       x-needs: admin
-      summary: Revoke a token. Its next request gets a 401 that says so.
+      summary: Revoke a token. Its next request gets a 401 that says so, and its signed links end.
       responses:
         "200":
-          description: The token as it was.
-          content: {application/json: {schema: {$ref: "#/components/schemas/Token"}}}
+          description: The token as it was, with the links that have ended.
+          content: {application/json: {schema: {$ref: "#/components/schemas/RevokedToken"}}}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/NotFound"}
@@ -2049,7 +2069,7 @@ paths:
       tags: [links]
       operationId: createLink
       x-needs: edit
-      summary: Create a link that runs the job without a token until it expires or is revoked.
+      summary: Create a link that runs the job without a token until it expires, is revoked, or ends with its owner.
       parameters: [{$ref: "#/components/parameters/IdempotencyKey"}]
       requestBody:
         content:
@@ -2107,6 +2127,27 @@ paths:
       responses:
         "200":
           description: The link as it was.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Link"}}}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "405": {$ref: "#/components/responses/MethodNotAllowed"}
+        "421": {$ref: "#/components/responses/Misdirected"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        "507": {$ref: "#/components/responses/Full"}
+
+  /v1/jobs/{job}/links/{link}/owner:
+    parameters:
+      - {$ref: "#/components/parameters/Job"}
+      - {name: link, in: path, required: true, schema: {type: string, minLength: 1}, description: The link's id.}
+    put:
+      tags: [links]
+      operationId: takeLink
+      x-needs: admin
+      summary: Take a link over, also one that has ended with its owner. It then belongs to the caller, and keeps its URL.
+      responses:
+        "200":
+          description: The link.
           content: {application/json: {schema: {$ref: "#/components/schemas/Link"}}}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -5706,7 +5747,7 @@ components:
     Caller:
       type: object
       description: Who sent the request, and what the dashboard has to know about the server.
-      required: [name, write, tokens, roles, allows, groups, session, version, timezone]
+      required: [name, write, tokens, roles, allows, groups, session, via, expires_at, version, timezone]
       properties:
         name: {type: string}
         write: {type: boolean, description: Whether they may write any job.}
@@ -5726,6 +5767,11 @@ components:
           items: {type: string}
           description: The groups that the identity provider names.
         session: {type: boolean, description: 'Whether the request has the cookie of a session, so that `POST /v1/sign-out` ends it.'}
+        via:
+          type: string
+          enum: [nothing, token, token-file, provider, proxy]
+          description: How the server knows who they are.
+        expires_at: {type: string, format: date-time, nullable: true, description: When their token or session ends.}
         version: {type: string}
         timezone: {type: string, description: 'The cluster''s zone, in which jobs without a `timezone` run.'}
     Change:
@@ -6696,15 +6742,43 @@ components:
           type: object
           additionalProperties: {type: integer}
           description: 'When listing: how many nodes encrypt with each key.'
+    Leaver:
+      type: object
+      description: What has ended of a person, and what they may still have.
+      required: [name, sessions, token, links, in_token_file, made_tokens, ping_jobs]
+      properties:
+        name: {type: string}
+        sessions: {type: integer, description: How many sessions were ended.}
+        token: {type: boolean, description: Whether a token of this name was revoked.}
+        links:
+          type: array
+          items: {$ref: '#/components/schemas/Link'}
+          description: The signed links that have ended.
+        in_token_file: {type: boolean, description: 'Whether this server''s token file has a token of this name. It still works, and so
+            do its links.'}
+        made_tokens:
+          type: array
+          items: {type: string}
+          description: The tokens that they have made, and that still work.
+        ping_jobs:
+          type: array
+          items: {type: string}
+          description: The jobs whose ping URLs they could read. These still work.
     Link:
       type: object
       description: A signed link, which runs one job.
-      required: [job_name, id, created_at, created_by, expires_at, once, uses, used_at, fault, type, description, env]
+      required: [job_name, id, created_at, created_by, owner, owner_via, expires_at, once, uses, used_at, fault, type, description, env]
       properties:
         job_name: {type: string}
         id: {type: string}
         created_at: {type: string, format: date-time, nullable: true}
         created_by: {type: string}
+        owner: {type: string, nullable: true, description: The token or person with whose access it ends. Null if it has none in this cluster.}
+        owner_via:
+          type: string
+          enum: [nothing, token, token-file, provider, proxy, null]
+          nullable: true
+          description: How the owner signs in.
         expires_at: {type: string, format: date-time, nullable: true}
         once: {type: boolean, description: It can be used only once.}
         uses: {type: integer}
@@ -7242,6 +7316,33 @@ components:
             other limits are.'}
         max_output: {type: integer, nullable: true, description: 'The most bytes of an output that the history inside a store keeps, whatever
             the other limits are.'}
+    RevokedToken:
+      type: object
+      description: A token as it was, with what has ended with it and what its holder may still have.
+      required: [name, roles, created_at, created_by, expires_at, used_at, used_from, expired, links, made_tokens, ping_jobs]
+      properties:
+        name: {type: string}
+        roles:
+          type: array
+          items: {type: string}
+        created_at: {type: string, format: date-time, nullable: true}
+        created_by: {type: string}
+        expires_at: {type: string, format: date-time, nullable: true}
+        used_at: {type: string, format: date-time, nullable: true, description: 'The last use, shown within five minutes.'}
+        used_from: {type: string, description: The address from which it was last used.}
+        expired: {type: boolean}
+        links:
+          type: array
+          items: {$ref: '#/components/schemas/Link'}
+          description: The signed links that have ended with it.
+        made_tokens:
+          type: array
+          items: {type: string}
+          description: The tokens that were made under its name, and still work.
+        ping_jobs:
+          type: array
+          items: {type: string}
+          description: The jobs whose ping URLs it could read. These still work.
     Run:
       type: object
       description: 'Names a run: by its group, and by the same number as text, which no JSON parser rounds.'

@@ -24,7 +24,7 @@ from typing import Any, NotRequired, TypedDict
 SOURCES = {
     "BackfillAnswer": ("BackfillChoice",),
     "Execution": ("Execution", "ExecutionRecord"),
-    "Token": ("Token", "NewToken"),
+    "Token": ("Token", "NewToken", "RevokedToken"),
 }
 """Types that stand for other schemas than the one of their name. The first says which fields are required."""
 _PLAIN = {name: kind.__name__ for kind, name in PLAIN.items()}

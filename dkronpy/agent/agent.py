@@ -36,6 +36,7 @@ from dkronpy.agent.startup import (
 from dkronpy.agent.status import Health, Systemd, log_node
 from dkronpy.agent.watchdog import inquiry, standstill
 from dkronpy.agent.watchdog.watchdog import Watchdog
+from dkronpy.api.app import UPKEEP
 from dkronpy.api.context import Keyring
 from dkronpy.api.monitoring import metrics_app
 from dkronpy.api.waiting import waiting_app
@@ -339,7 +340,9 @@ class Agent:
             await listen(listeners, scraped, address.host, address.port)
         url = f"{settings.http_scheme}://{settings.http_addr}"
         log.info("dkron %s serves %s, data in %s", __version__, url, settings.data_dir)
+        upkeep = needed(group, api[UPKEEP].run(), "the owners of links")
         await self._until_stopped()
+        upkeep.cancel()
         server.candidacy.stop()
         done, _ = await asyncio.wait([leading], timeout=HANDOVER)
         if not done:

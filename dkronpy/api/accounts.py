@@ -1,4 +1,4 @@
-"""The routes of roles, tokens and sessions."""
+"""The routes of roles, tokens, sessions and people."""
 
 from __future__ import annotations
 
@@ -11,12 +11,16 @@ from dkronpy.api.access import EVERYBODY, by, caller, needs
 from dkronpy.api.answers import Problem, answer, invalid
 from dkronpy.api.callers import Callers
 from dkronpy.api.context import Context
+from dkronpy.api.link_owners import LinkOwners
+from dkronpy.api.links import LinkShape, link_shape
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import Timestamp, time_or_null
 from dkronpy.api.sign_in.people import Person
 from dkronpy.catalog.accounts import all_roles
-from dkronpy.model.access import BUILT_IN, Need, Role
-from dkronpy.model.credentials import TokenRecord, WebSession
+from dkronpy.catalog.mirror import Mirror
+from dkronpy.model.access import BUILT_IN, Access, Need, Role
+from dkronpy.model.activity import Action, ObjectKind
+from dkronpy.model.credentials import LinkOwner, TokenRecord, Via, WebSession
 from dkronpy.model.fields import SpecError, validated
 from dkronpy.model.requests import TokenSpec
 from dkronpy.model.times import rfc3339
@@ -139,8 +143,22 @@ class NewTokenShape(TokenShape, frozen=True):
     """Its text, which is not shown again."""
 
 
+class RevokedTokenShape(TokenShape, frozen=True):
+    """A token as it was, with what has ended with it and what its holder may still have."""
+
+    links: list[LinkShape]
+    """The signed links that have ended with it."""
+    made_tokens: list[str]
+    """The tokens that were made under its name, and still work."""
+    ping_jobs: list[str]
+    """The jobs whose ping URLs it could read. These still work."""
+
+
 class TokenRoutes:
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, callers: Callers, owners: LinkOwners) -> None:
+        self._callers = callers
+        self._owners = owners
+        self._settings = context.services.settings
         self._mirror = context.services.mirror
         self._tokens = context.services.catalog.tokens
         self._now = context.services.now
@@ -178,8 +196,20 @@ class TokenRoutes:
         name = request.match_info["token"]
         record = await self._tokens.revoke(name, by=by(request))
         if record is None:
+            if any(token.name == name for token in self._settings().tokens):
+                fix = "remove its line on every server, and send them the signal HUP; its links end with it"
+                raise Problem(404, f"token {name!r} is in the token file: {fix}")
             raise Problem(404, f"there is no token {name[:80]!r}: GET /v1/tokens lists them")
-        return answer(request, self._shape(name, record))
+        await self._owners.settle(name)
+        owner = LinkOwner(Via.TOKEN, record.digest)
+        links = ((job, id, link) for job, id, link in self._owners.usable(name) if self._owners.of(link) == owner)
+        shape = RevokedTokenShape(
+            **msgspec.structs.asdict(self._shape(name, record)),
+            links=[link_shape(self._owners, *each) for each in links],
+            made_tokens=_made_tokens(self._mirror, name, self._now()),
+            ping_jobs=_ping_jobs(self._mirror, [self._callers.access_of(record.roles)]),
+        )
+        return answer(request, shape)
 
     def _shape(self, name: str, token: TokenRecord) -> TokenShape:
         return TokenShape(
@@ -192,6 +222,18 @@ class TokenRoutes:
             used_from=token.used_from,
             expired=token.expired(self._now()),
         )
+
+
+def _made_tokens(mirror: Mirror, name: str, now: int) -> list[str]:
+    """Return the tokens that were made under this name, and still work."""
+    made = {each: token.value for each, token in mirror.tokens.items() if token.value.by == name}
+    return sorted(each for each, token in made.items() if not (token.revoked or token.expired(now)))
+
+
+def _ping_jobs(mirror: Mirror, accesses: list[Access]) -> list[str]:
+    """Return the jobs whose ping URLs somebody with these roles can read."""
+    jobs = (stored.value for name in sorted(mirror.pings) if (stored := mirror.jobs.get(name)) is not None)
+    return [job.name for job in jobs if job.external and any(one.allows(Need.EDIT, job.name, job) for one in accesses)]
 
 
 # ---- The sessions of people who have signed in at the identity provider.
@@ -242,3 +284,55 @@ class SessionRoutes:
             used_at=rfc3339(session.used),
             used_from=session.used_from,
         )
+
+
+# ---- /v1/people: ends everything of somebody who leaves.
+
+
+class LeaverShape(msgspec.Struct, frozen=True):
+    """What has ended of a person, and what they may still have."""
+
+    name: str
+    sessions: int
+    """How many sessions were ended."""
+    token: bool
+    """Whether a token of this name was revoked."""
+    links: list[LinkShape]
+    """The signed links that have ended."""
+    in_token_file: bool
+    """Whether this server's token file has a token of this name. It still works, and so do its links."""
+    made_tokens: list[str]
+    """The tokens that they have made, and that still work."""
+    ping_jobs: list[str]
+    """The jobs whose ping URLs they could read. These still work."""
+
+
+class PeopleRoutes:
+    def __init__(self, context: Context, callers: Callers, owners: LinkOwners) -> None:
+        self._services = context.services
+        self._callers = callers
+        self._owners = owners
+
+    def routes(self) -> list[web.RouteDef]:
+        return [web.delete("/v1/people/{person}", self.end)]
+
+    @needs(Need.ADMIN)
+    async def end(self, request: web.Request) -> web.Response:
+        """End the sessions, the links and the token that have this name."""
+        name, catalog, mirror = request.match_info["person"], self._services.catalog, self._services.mirror
+        people = catalog.people.named(name)
+        known = [*people, *(each for each in catalog.sessions.open().values() if each.name == name)]
+        accesses = [self._callers.access_of_person(Person(name, each.groups)) for each in known]
+        keys = {person.key for person in people}
+        sessions = await catalog.sessions.end_all(lambda each: each.name == name or each.person in keys, by=by(request))
+        token = await catalog.tokens.revoke(name, by=by(request)) if name in mirror.tokens else None
+        if token is not None:
+            accesses.append(self._callers.access_of(token.roles))
+        links = [link_shape(self._owners, *each) for each in await self._owners.end_person(name)]
+        in_file = any(each.name == name for each in self._services.settings().tokens)
+        made = _made_tokens(mirror, name, self._services.now())
+        if not (accesses or links or in_file or made):
+            raise Problem(404, f"{name[:200]!r} has no sessions, links or tokens: check the name")
+        catalog.auditor.note(by(request), Action.ENDED, ObjectKind.SESSION, name, "all sessions, links and the token")
+        pings = _ping_jobs(mirror, accesses)
+        return answer(request, LeaverShape(name, sessions, token is not None, links, in_file, made, pings))

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from aiohttp import web
 
 from dkronpy.api.access import CALLER, EVERYBODY, PerVisibility, Visibilities, caller, check_access, required
-from dkronpy.api.accounts import RoleRoutes, SessionRoutes, TokenRoutes
+from dkronpy.api.accounts import PeopleRoutes, RoleRoutes, SessionRoutes, TokenRoutes
 from dkronpy.api.activity import ActivityRoutes, ChangeRoutes
 from dkronpy.api.answers import EXPECTED, Problem, problem
 from dkronpy.api.apply import ApplyRoutes
@@ -38,6 +38,7 @@ from dkronpy.api.job_search import JobSearchRoutes
 from dkronpy.api.jobs import JobRoutes
 from dkronpy.api.joining import JoiningRoutes
 from dkronpy.api.last_day import LastDay
+from dkronpy.api.link_owners import LinkOwners
 from dkronpy.api.links import LinkRoutes, is_use
 from dkronpy.api.monitoring import HealthRoutes, MetricsRoutes
 from dkronpy.api.moves import MoveRoutes
@@ -59,6 +60,7 @@ from dkronpy.api.secrets import SecretRoutes
 from dkronpy.api.senders import address_of
 from dkronpy.api.servers import ServerRoutes
 from dkronpy.api.sign_in.routes import SignInRoutes
+from dkronpy.api.sign_in.upkeep import OwnerUpkeep
 from dkronpy.api.silences import SilenceRoutes
 from dkronpy.api.standby import StandbyRoutes, check_writable
 from dkronpy.api.streams import Streams
@@ -77,6 +79,9 @@ if TYPE_CHECKING:
 
 log = logging.getLogger(__name__)
 
+UPKEEP: Final = web.AppKey("upkeep", OwnerUpkeep)
+"""The work that whoever serves the application runs beside it."""
+
 
 def build(services: Services, job_json: JobJson) -> web.Application:
     """Build the API of one server. `job_json` has the jobs of its mirror. Its event streams end when the application
@@ -91,6 +96,8 @@ def build(services: Services, job_json: JobJson) -> web.Application:
     overview = OverviewRoutes(context, last_days)
     node = services.settings().node_name
     app = web.Application(middlewares=[_middleware(gate, callers, services)], client_max_size=MAX_BODY)
+    owners = LinkOwners(services, callers)
+    app[UPKEEP] = OwnerUpkeep(services, owners)
     for resource in (
         JobRoutes(context),
         FolderRoutes(context),
@@ -100,7 +107,7 @@ def build(services: Services, job_json: JobJson) -> web.Application:
         ExecutionRoutes(context),
         RunRoutes(context),
         TriggerRoutes(context),
-        LinkRoutes(context),
+        LinkRoutes(context, owners),
         ImportRoutes(context),
         RecordRoutes(context),
         PingRoutes(context),
@@ -131,10 +138,11 @@ def build(services: Services, job_json: JobJson) -> web.Application:
         GraphRoutes(context),
         GroupRoutes(context),
         RoleRoutes(context),
-        TokenRoutes(context),
+        TokenRoutes(context, callers, owners),
         SettingsRoutes(context),
         SignInRoutes(context, callers.access_of_person),
         SessionRoutes(context, callers),
+        PeopleRoutes(context, callers, owners),
         RetentionRoutes(context),
         SourceRoutes(context),
         KeyringRoutes(context),

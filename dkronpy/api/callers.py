@@ -41,6 +41,7 @@ class Callers:
         self._settings = services.settings
         self._mirror = services.mirror
         self._sessions = services.catalog.sessions
+        self._people = services.catalog.people
         self._tokens = services.catalog.tokens
         self._now = services.now
         self._accesses: dict[frozenset[str], Access] = {}
@@ -78,6 +79,8 @@ class Callers:
         person = by_cookie(request, settings, self._sessions) or by_proxy(request, settings)
         if person is None or not is_own_page(request, settings):
             return None
+        if not person.session:
+            self._people.note_visit(person.name, person.groups)
         via = Via.PROVIDER if person.session else Via.PROXY
         return Caller(person.name, self.access_of_person(person), person.groups, person.session, via)
 
@@ -148,6 +151,7 @@ _KINDS: Final = {
     "links": (ObjectKind.LINK, "job"),
     "nodes": (ObjectKind.NODE, "node"),
     "pause": (ObjectKind.SCHEDULING, ""),
+    "people": (ObjectKind.SESSION, "person"),
     "ping": (ObjectKind.PING, ""),
     "roles": (ObjectKind.ROLE, "role"),
     "secrets": (ObjectKind.SECRET, "secret"),

@@ -20,6 +20,7 @@ from dkronpy.config.values import parse_key
 from dkronpy.gossip.gossip import KeyReport
 from dkronpy.model.access import OF_ALL, OF_JOB, Need
 from dkronpy.model.activity import Action, ObjectKind
+from dkronpy.model.credentials import Via
 from dkronpy.model.environment import secrets_in
 from dkronpy.model.fields import SpecError, validated
 from dkronpy.model.member import Member, MemberStatus, PeerState
@@ -62,6 +63,10 @@ class CallerShape(msgspec.Struct, frozen=True):
     """The groups that the identity provider names."""
     session: bool
     """Whether the request has the cookie of a session, so that `POST /v1/sign-out` ends it."""
+    via: Via
+    """How the server knows who they are."""
+    expires_at: Timestamp | None
+    """When their token or session ends."""
     version: str
     timezone: str
     """The cluster's zone, in which jobs without a `timezone` run."""
@@ -153,6 +158,8 @@ class ClusterRoutes:
     @needs(Need.SIGN_IN)
     async def whoami(self, request: web.Request) -> web.Response:
         who, visibility, job = caller(request), self._context.visibility(request), request.query.get("job", "")
+        mirror = self._services.mirror
+        proof = mirror.tokens.get(who.name) if who.via is Via.TOKEN else mirror.sessions.get(who.session)
         shape = CallerShape(
             name=who.name,
             write=who.access.allows(Need.EDIT),
@@ -161,6 +168,8 @@ class ClusterRoutes:
             allows=[need for need in (OF_JOB if job else OF_JOB + OF_ALL) if visibility.allows(need, job)],
             groups=who.groups,
             session=bool(who.session),
+            via=who.via,
+            expires_at=time_or_null(0 if proof is None else proof.value.expires),
             version=__version__,
             timezone=default_zone().name,
         )

@@ -13,15 +13,16 @@ import msgspec
 from aiohttp import web
 from msgspec import UNSET, UnsetType
 
-from dkronpy.api.access import by, check_environment, needs
+from dkronpy.api.access import by, caller, check_environment, needs
 from dkronpy.api.answers import Problem, answer
 from dkronpy.api.context import Context
 from dkronpy.api.idempotency import gone, once
+from dkronpy.api.link_owners import LinkOwners
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import RunShape, Timestamp, time_or_null, triggered
 from dkronpy.catalog.requests import LinkExpired, LinkNotFound
 from dkronpy.model.access import Need
-from dkronpy.model.credentials import Link
+from dkronpy.model.credentials import Link, Via
 from dkronpy.model.fields import validated
 from dkronpy.model.records import Deed
 from dkronpy.model.requests import LinkSpec
@@ -50,6 +51,10 @@ class LinkShape(msgspec.Struct, frozen=True):
     id: str
     created_at: Timestamp | None
     created_by: str
+    owner: str | None
+    """The token or person with whose access it ends. Null if it has none in this cluster."""
+    owner_via: Via | None
+    """How the owner signs in."""
     expires_at: Timestamp | None
     once: bool
     """It can be used only once."""
@@ -73,11 +78,11 @@ class UsedLinkShape(msgspec.Struct, frozen=True):
 
 
 class LinkRoutes:
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, owners: LinkOwners) -> None:
         self._context = context
+        self._owners = owners
         self._mirror = context.services.mirror
         self._links = context.services.catalog.links
-        self._now = context.services.now
 
     def routes(self) -> list[web.RouteDef]:
         return [
@@ -85,6 +90,7 @@ class LinkRoutes:
             web.get("/v1/jobs/{job}/links", self.of_job),
             web.post("/v1/jobs/{job}/links", once(self._context, self.create, self._created_again)),
             web.delete("/v1/jobs/{job}/links/{link}", self.revoke),
+            web.put("/v1/jobs/{job}/links/{link}/owner", self.take),
             web.get(USE, self.ask),
             web.post(USE, once(self._context, self.use, _used)),
         ]
@@ -108,7 +114,9 @@ class LinkRoutes:
         spec = validated(LinkSpec, await json_object(request))
         check_environment(request, self._context.job(name).value, spec.env)
         usable = self._context.usable_secrets(request)
-        return self._created(request, name, *await self._links.create(name, spec, by=by(request), usable=usable))
+        owner = await self._owners.of_caller(caller(request))
+        id, link = await self._links.create(name, spec, by=by(request), owner=owner, usable=usable)
+        return self._created(request, name, id, link)
 
     def _created_again(self, request: web.Request, deed: Deed) -> web.Response:
         stored = self._links.of(deed.job).get(deed.id)
@@ -118,15 +126,25 @@ class LinkRoutes:
 
     def _created(self, request: web.Request, name: str, id: str, link: Link) -> web.Response:
         path = f"/v1/links/{quote(name, safe='')}/{self._links.token(name, id, link)}"
-        return answer(request, self._shape(name, id, link, path), status=201, headers=_PRIVATE)
+        return answer(request, link_shape(self._owners, name, id, link, path), status=201, headers=_PRIVATE)
 
     @needs(Need.EDIT)
     async def revoke(self, request: web.Request) -> web.Response:
         self._context.job(name := request.match_info["job"])
         link = await self._links.revoke(name, id := request.match_info["link"], by=by(request))
         if link is None:
-            raise Problem(404, f"job {name!r} has no link {id[:40]!r}")
-        return answer(request, self._shape(name, id, link))
+            raise _unknown(name, id)
+        return answer(request, link_shape(self._owners, name, id, link))
+
+    @needs(Need.ADMIN)
+    async def take(self, request: web.Request) -> web.Response:
+        """Make the caller the link's owner."""
+        self._context.job(name := request.match_info["job"])
+        owner = await self._owners.of_caller(caller(request))
+        link = await self._links.take(name, id := request.match_info["link"], by=by(request), owner=owner)
+        if link is None:
+            raise _unknown(name, id)
+        return answer(request, link_shape(self._owners, name, id, link))
 
     @needs(Need.NOTHING)
     async def ask(self, request: web.Request) -> web.Response:
@@ -148,7 +166,7 @@ class LinkRoutes:
         name = request.match_info["job"]
         self._opened(name, request)
         try:
-            group = await self._links.use(name, request.match_info["token"])
+            group = await self._links.use(name, request.match_info["token"], self._owners.lapse)
         except (LinkNotFound, LinkExpired) as error:
             raise _problem(error) from None
         id, _, _ = request.match_info["token"].partition(".")
@@ -157,30 +175,34 @@ class LinkRoutes:
 
     def _opened(self, name: str, request: web.Request) -> Link:
         try:
-            return self._links.check(name, request.match_info["token"])
+            return self._links.check(name, request.match_info["token"], self._owners.lapse)
         except (LinkNotFound, LinkExpired) as error:
             raise _problem(error) from None
 
     def _of(self, job: str) -> list[LinkShape]:
         links = sorted(self._links.of(job).items(), key=lambda item: (item[1].value.since, item[0]))
-        return [self._shape(job, id, stored.value) for id, stored in links]
+        return [link_shape(self._owners, job, id, stored.value) for id, stored in links]
 
-    def _shape(self, job: str, id: str, link: Link, path: str | UnsetType = UNSET) -> LinkShape:
-        return LinkShape(
-            job_name=job,
-            id=id,
-            created_at=time_or_null(link.since),
-            created_by=link.by,
-            expires_at=time_or_null(link.expires),
-            once=link.once,
-            uses=link.uses,
-            used_at=time_or_null(link.used),
-            fault=link.fault(self._now()),
-            type=link.type,
-            description=link.description,
-            env=link.env,
-            path=path,
-        )
+
+def link_shape(owners: LinkOwners, job: str, id: str, link: Link, path: str | UnsetType = UNSET) -> LinkShape:
+    owner = owners.of(link)
+    return LinkShape(
+        job_name=job,
+        id=id,
+        created_at=time_or_null(link.since),
+        created_by=link.maker,
+        owner=None if owner is None else link.by,
+        owner_via=None if owner is None else owner.via,
+        expires_at=time_or_null(link.expires),
+        once=link.once,
+        uses=link.uses,
+        used_at=time_or_null(link.used),
+        fault=owners.fault(job, link),
+        type=link.type,
+        description=link.description,
+        env=link.env,
+        path=path,
+    )
 
 
 def is_use(request: web.Request) -> bool:
@@ -195,3 +217,7 @@ def _used(request: web.Request, deed: Deed) -> web.Response:
 
 def _problem(error: LinkNotFound | LinkExpired) -> Problem:
     return Problem(404 if isinstance(error, LinkNotFound) else 410, str(error))
+
+
+def _unknown(job: str, id: str) -> Problem:
+    return Problem(404, f"job {job!r} has no link {id[:40]!r}")

@@ -252,13 +252,18 @@ class WebSessions(Writer):
     async def end_at_provider(self, issuer: str, subject: str, provider_session: str, *, by: str) -> int:
         """End the sessions that began with this sign-in at the provider, or without `provider_session`, all of this
         person. Return how many there were."""
-        ended = [
-            id
-            for id, session in self.open().items()
-            if session.issuer == issuer
-            and (not subject or session.subject == subject)
-            and (not provider_session or session.provider_session == provider_session)
-        ]
+        return await self.end_all(
+            lambda session: (
+                session.issuer == issuer
+                and (not subject or session.subject == subject)
+                and (not provider_session or session.provider_session == provider_session)
+            ),
+            by=by,
+        )
+
+    async def end_all(self, chosen: Callable[[WebSession], bool], *, by: str) -> int:
+        """End the chosen sessions. Return how many there were."""
+        ended = [id for id, session in self.open().items() if chosen(session)]
         for id in ended:
             await self.end(id, by=by)
         return len(ended)

@@ -19,6 +19,7 @@ from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.moves import Moves
 from dkronpy.catalog.output_feed import OutputFeed
+from dkronpy.catalog.people import People
 from dkronpy.catalog.receipts import Receipts
 from dkronpy.catalog.requests import Backfills, Links, Requests
 from dkronpy.catalog.saved_views import SavedViews
@@ -75,6 +76,7 @@ class Catalog:
         self.roles = Roles(store, mirror, now)
         self.tokens = Tokens(store, mirror, now)
         self.sessions = WebSessions(store, mirror, now)
+        self.people = People(store, mirror, now, sealing)
         self.external_runs = ExternalRuns(store, mirror, now, history, self.feed)
         self.pings = Pings(store, mirror, now, self.external_runs)
         self.alarms = Alarms(store, mirror, now)
@@ -87,6 +89,7 @@ class Catalog:
             needed(group, self.auditor.run(), "the audit entries")
             needed(group, self.sessions.uses.run(), "the uses of sessions")
             needed(group, self.tokens.uses.run(), "the uses of tokens")
+            needed(group, self.people.run(), "the visits of people")
             needed(group, self.receipts.run(leading), "the deletion of old idempotency keys")
             needed(group, self._keep_sealed(leading), "the encryption with the newest key")
 
@@ -95,6 +98,7 @@ class Catalog:
         server can read. Raises StoreError."""
         await self.channels.seal_again(only_private=only_private)
         await self.secrets.seal_again(only_private=only_private)
+        await self.people.seal_again(only_private=only_private)
 
     async def _keep_sealed(self, leading: Callable[[], bool]) -> None:
         """Only the leader follows a change of the primary key: servers that disagree about it would undo each other's

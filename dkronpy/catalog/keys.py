@@ -14,7 +14,7 @@ from dkronpy.model.calendar import CalendarRecord
 from dkronpy.model.channel import ChannelRecord
 from dkronpy.model.cluster_zone import ClusterZone
 from dkronpy.model.comparison import ComparisonRecord
-from dkronpy.model.credentials import Link, LinkSecret, SecretRecord, TokenRecord, WebSession
+from dkronpy.model.credentials import Link, LinkSecret, PersonRecord, SecretRecord, TokenRecord, WebSession
 from dkronpy.model.execution import execution_id, parse_execution_id
 from dkronpy.model.external_runs import HostReport, PingKey
 from dkronpy.model.job import Edit, Job, JobState
@@ -200,6 +200,7 @@ class Keys:
         self.channel = Named(root, "channels", ChannelRecord)
         self.secret = Named(root, "secrets", SecretRecord)
         self.session = Named(root, "sessions", WebSession)
+        self.person = Named(root, "people", PersonRecord)
         self.role = Named(root, "roles", Role)
         self.token = Named(root, "tokens", TokenRecord)
         self.executor = Named(root, "executors", Description)

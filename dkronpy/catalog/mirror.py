@@ -109,6 +109,7 @@ class Mirror:
         self.secrets = self.table(keys.secret)
         self.sessions = self.table(keys.session)
         """Also those that have expired."""
+        self.people = self.table(keys.person)
         self.roles = self.table(keys.role)
         """Those that are not built in."""
         self.tokens = self.table(keys.token)

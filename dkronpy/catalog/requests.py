@@ -13,7 +13,7 @@ from dkronpy.catalog.keys import encode
 from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.writing import JobError, JobNotFound, Writer, check_startable, guard
 from dkronpy.model.activity import Action, ObjectKind
-from dkronpy.model.credentials import Link, LinkSecret, is_signed, signature
+from dkronpy.model.credentials import Link, LinkOwner, LinkSecret, is_signed, signature
 from dkronpy.model.execution import Execution, Trigger, execution_id
 from dkronpy.model.job import Job
 from dkronpy.model.order import Key
@@ -39,11 +39,13 @@ class Requests(Writer):
         *,
         guards: Sequence[Guard] = (),
         beside: Sequence[Operation] = (),
+        source: str = "",
     ) -> int | None:
         """Request a run, and return its group. `make` returns the trigger for the job and the time (ns).
 
         The operations in `beside` are part of the same commit, which needs the `guards` to hold. If guards are given
-        and the commit conflicts, return None. Raises JobNotFound, CannotStart and what `make` raises."""
+        and the commit conflicts, return None. The act's detail begins with `source`. Raises JobNotFound, CannotStart
+        and what `make` raises."""
         while True:
             job = self._mirror.jobs.get(name)
             if job is None:
@@ -54,15 +56,15 @@ class Requests(Writer):
             group = self._free_group(name, record.at + 1 + now % GROUP_OFFSET if record.planned else now)
             key = self._keys.trigger(name, group)
             all_guards = [guard(self._keys.job(name), job), Guard(key, 0), *guards]
-            operations = [Put(key, encode(record)), *beside, self._ran(name, group, record)]
+            operations = [Put(key, encode(record)), *beside, self._ran(name, group, record, source)]
             if await self._commit(all_guards, operations, Deed(name, str(group))) is not None:
                 return group
             if guards:
                 return None
 
-    def _ran(self, name: str, group: int, record: TriggerRecord) -> Put:
+    def _ran(self, name: str, group: int, record: TriggerRecord, source: str) -> Put:
         planned = f"for {rfc3339(record.at)}" if record.planned else ""
-        detail = ": ".join(filter(None, (planned, record.description)))
+        detail = ": ".join(filter(None, (source, planned, record.description)))
         action, kind = (Action.USED, ObjectKind.LINK) if record.kind is Trigger.LINK else (Action.RAN, ObjectKind.RUN)
         return self._audit(record.by, action, kind, name, run=str(group), detail=detail)
 
@@ -169,7 +171,11 @@ class LinkNotFound(JobError):
 
 
 class LinkExpired(JobError):
-    """The link has expired, or has been used."""
+    """The link has expired, has been used, or has ended with its owner."""
+
+
+Lapse = Callable[[str, Link], str]
+"""Says why a link of a job does not work for lack of its owner; empty if it does."""
 
 
 class Links(Writer):
@@ -186,7 +192,9 @@ class Links(Writer):
         current = self._mirror.jobs.get(job)
         return current is not None and link.since >= current.value.created
 
-    async def create(self, job: str, spec: LinkSpec, *, by: str, usable: Container[str] = ()) -> tuple[str, Link]:
+    async def create(
+        self, job: str, spec: LinkSpec, *, by: str, owner: LinkOwner | None, usable: Container[str] = ()
+    ) -> tuple[str, Link]:
         """Make a link. Return its id and its record. Its environment may only name the `usable` secrets.
 
         Raises JobNotFound, SpecError for wrong parameters, JobError if the job has too many links."""
@@ -201,7 +209,7 @@ class Links(Writer):
             if len(self.of(job)) - len(old) >= MAX_LINKS:
                 raise JobError("", f"the job has {MAX_LINKS} links already: revoke some")
             id = secrets.token_hex(8)
-            link = Link(now, now + spec.valid_for, spec.once, by, spec.type, spec.description, env)
+            link = Link(now, now + spec.valid_for, spec.once, by, spec.type, spec.description, env, owner=owner)
             key = self._keys.link(job, id)
             operations: list[Operation] = [Put(key, encode(link))]
             operations += [Delete(self._keys.link(job, other)) for other in old]
@@ -226,18 +234,44 @@ class Links(Writer):
         )
         return old if new is None else None
 
-    def check(self, job: str, token: str) -> Link:
+    async def take(self, job: str, id: str, *, by: str, owner: LinkOwner | None) -> Link | None:
+        """Give a link another owner, and return it; None if there is none. Its URL stays the same."""
+
+        def make(old: Link | None) -> Link | None:
+            if old is None or not self._is_current(job, old):
+                return old
+            return msgspec.structs.replace(old, by=by, owner=owner, taken_from=old.maker, lapse="", copied=False)
+
+        def audit(old: Link | None, _: Link | None) -> Put:
+            detail = f"took link {id} over from {old.by if old else ''}"
+            return self._audit(by, Action.CHANGED, ObjectKind.LINK, job, detail=detail)
+
+        _, link = await self._update(self._keys.link, (job, id), make, audit)
+        return link if link is not None and self._is_current(job, link) else None
+
+    async def settle(self, job: str, id: str, seen: Link, owner: LinkOwner, lapse: str) -> None:
+        """Store whose a link is and why it has lapsed, unless it has changed hands since it was `seen`."""
+
+        def make(old: Link | None) -> Link | None:
+            if old is None or (old.by, old.owner) != (seen.by, seen.owner):
+                return old
+            return msgspec.structs.replace(old, owner=owner, lapse=lapse, copied=False)
+
+        if make(seen) != seen:
+            await self._update(self._keys.link, (job, id), make)
+
+    def check(self, job: str, token: str, lapse: Lapse) -> Link:
         """Return the link that a token belongs to. Raises LinkNotFound, and LinkExpired if it can't be used any
         more."""
-        return self._checked(job, token)[1].value
+        return self._checked(job, token, lapse)[1].value
 
-    async def use(self, job: str, token: str) -> int:
+    async def use(self, job: str, token: str, lapse: Lapse) -> int:
         """Run the link's job and return the group. The commit that requests the run also counts the use, so a
         single-use link starts only one run, even if several servers get it at once.
 
         Raises LinkNotFound, LinkExpired, and what `Requests.trigger` raises."""
         while True:
-            id, stored = self._checked(job, token)
+            id, stored = self._checked(job, token, lapse)
             link, key = stored.value, self._keys.link(job, id)
             used = msgspec.structs.replace(link, used=self._now(), uses=link.uses + 1)
             group = await self._requests.trigger(
@@ -245,17 +279,20 @@ class Links(Writer):
                 functools.partial(_trigger, id, link),
                 guards=[guard(key, stored)],
                 beside=[Put(key, encode(used))],
+                source=f"made by {link.maker}" + (f", taken over by {link.by}" if link.by != link.maker else ""),
             )
             if group is not None:
                 return group
 
-    def _checked(self, job: str, token: str) -> tuple[str, Versioned[Link]]:
+    def _checked(self, job: str, token: str, lapse: Lapse) -> tuple[str, Versioned[Link]]:
         id, _, signed = token.partition(".")
         link, secret = self.of(job).get(id), self._mirror.link_secret
         if link is None or secret is None or not is_signed(secret.value, job, id, link.value, signed):
             raise LinkNotFound
         if (fault := link.value.fault(self._now())) is not None:
             raise LinkExpired("", fault)
+        if lapse(job, link.value):  # users of a link don't learn who its owner is
+            raise LinkExpired("", "the link has ended with its owner's access: ask an administrator to take it over")
         return id, link
 
     async def secret(self) -> LinkSecret:

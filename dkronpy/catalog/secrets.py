@@ -19,7 +19,7 @@ from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.writing import MOST_NAMED, EditConflict, HasDependents, NamedRecords
 from dkronpy.model.activity import ObjectKind
 from dkronpy.model.channel import ChannelRecord
-from dkronpy.model.credentials import SecretRecord, no_secret, used_by
+from dkronpy.model.credentials import PersonRecord, SecretRecord, no_secret, used_by
 from dkronpy.model.differences import Concealed, FieldValues
 from dkronpy.model.fields import SpecError
 from dkronpy.store.contract import Store
@@ -97,7 +97,7 @@ OLD_KEY: Final = (
     "or restore that key: the --encrypt of all nodes, or store.key in the data directory of one server, which has to "
     "restart and then shares the secrets with the others"
 )
-_Record = TypeVar("_Record", ChannelRecord, SecretRecord)
+_Record = TypeVar("_Record", ChannelRecord, PersonRecord, SecretRecord)
 
 
 class Unusable(Exception):

@@ -38,7 +38,7 @@ SECTIONS: Final = {
         "record": "record",
     },
     "notifications": {"channel": "channels", "notification": "notifications", "silence": "silences"},
-    "access": {"role": "roles", "token": "tokens"},
+    "access": {"role": "roles", "token": "tokens", "session": "sessions", "whoami": "sessions"},
     "the cluster": {
         "agent": "agent",
         "status": "cluster",

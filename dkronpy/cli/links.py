@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from dkronpy.cli.context import Exit
+from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.output import Column, Listing
 from dkronpy.cli.parser import add_command, add_group, add_pairs
 from dkronpy.cli.terminal import show_relative, show_time
@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
     from dkronpy.cli.context import Context
     from dkronpy.cli.parser import Subcommands
+    from dkronpy.client import Link
 
 
 def add_commands(commands: Subcommands) -> None:
@@ -24,8 +25,9 @@ def add_commands(commands: Subcommands) -> None:
         "create",
         create_link,
         "create a link that runs a job",
-        more="Anyone with the link can run this job, with these parameters, until the link expires or is revoked. "
-        "The link is shown only once. A POST to it runs the job; in a browser it shows a button.",
+        more="Anyone with the link can run this job, with these parameters, until the link expires, is revoked, "
+        "or your own access ends. The link is shown only once. A POST to it runs the job; in a browser it shows a "
+        "button.",
         examples=["dkron link create deploy --valid-for 24h --once --param VERSION=1.2"],
     )
     create.add_argument("job", metavar="JOB")
@@ -40,6 +42,18 @@ def add_commands(commands: Subcommands) -> None:
     revoke = add_command(group, "revoke", revoke_link, "revoke a link")
     revoke.add_argument("job", metavar="JOB")
     revoke.add_argument("link", metavar="ID", help="the id that `dkron link list` shows")
+    take = add_command(
+        group,
+        "take",
+        take_links,
+        "take links over, so that they outlast their owner",
+        more="For administrators. The links then end with your own access. Their URLs stay the same, so whoever knows "
+        "them can still use them.",
+        examples=["dkron link take deploy 5c1f0e7a9b3d2c48", "dkron link take --owner anna"],
+    )
+    take.add_argument("job", metavar="JOB", nargs="?")
+    take.add_argument("link", metavar="ID", nargs="?", help="the id that `dkron link list` shows")
+    take.add_argument("--owner", metavar="NAME", help="all links of this token or person, or those of JOB")
 
 
 def _listing(now: datetime) -> Listing:
@@ -50,11 +64,15 @@ def _listing(now: datetime) -> Listing:
             Column("EXPIRES", lambda link: show_relative(link["expires_at"], now)),
             Column("ONCE", lambda link: "yes" if link["once"] else "no", rank=3),
             Column("USES", lambda link: str(link["uses"]), rank=2, right=True),
+            Column("OWNER", lambda link: link.get("owner") or "", rank=1),
             Column("BY", lambda link: link["created_by"], rank=4),
-            Column("FAULT", lambda link: link["fault"] or "", rank=1),
+            Column("FAULT", lambda link: link["fault"] or "", rank=1, least=20),
             Column("DESCRIPTION", lambda link: link["description"], rank=5),
         ),
-        ("job_name", "id", "expires_at", "once", "uses", "used_at", "created_at", "created_by", "fault", "description"),
+        (
+            *("job_name", "id", "expires_at", "once", "uses", "used_at", "created_at", "created_by", "fault"),
+            *("description", "owner"),
+        ),
     )
 
 
@@ -83,3 +101,27 @@ def revoke_link(context: Context, arguments: Namespace) -> Exit:
     revoked = context.client.revoke_link(arguments.job, arguments.link)
     context.output.done(revoked, f"Revoked link {arguments.link} of job {arguments.job}.")
     return Exit.OK
+
+
+def take_links(context: Context, arguments: Namespace) -> Exit:
+    if (arguments.link is None) == (arguments.owner is None):
+        raise CommandError("write either JOB and ID, or --owner NAME", Exit.USAGE)
+    if arguments.owner is None:
+        chosen = [(arguments.job, arguments.link)]
+    else:
+        links = context.client.links(arguments.job or "")
+        chosen = [(link["job_name"], link["id"]) for link in links if _is_under(arguments.owner, link)]
+        if not chosen:
+            raise CommandError(f"{arguments.owner} has no links: dkron link list shows the owners", Exit.NOT_FOUND)
+    taken = [context.client.take_link(job, id) for job, id in chosen]
+    context.output.done(taken, "\n".join(map(_taken, taken)))
+    return Exit.OK
+
+
+def _is_under(name: str, link: Link) -> bool:
+    return (link.get("owner") or link["created_by"]) == name
+
+
+def _taken(link: Link) -> str:
+    fault = f", but {link['fault']}" if link["fault"] else ""
+    return f"Took over link {link['id']} of job {link['job_name']}{fault}."

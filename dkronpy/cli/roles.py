@@ -117,6 +117,13 @@ def _limits(role: Role) -> str:
     return ", ".join(filter(None, parts))
 
 
+def in_words(role: Role) -> str:
+    """Say what a role allows."""
+    limits = f"; only {_limits(role)}" if _limits(role) else ""
+    jobs = "all jobs" if _jobs(role) == "all" else f"jobs {_jobs(role)}"
+    return f"{role['level']} of {jobs}{limits}"
+
+
 def list_roles(context: Context, _arguments: Namespace) -> Exit:
     context.output.rows(context.client.roles(), _LISTING, "No roles.")
     return Exit.OK

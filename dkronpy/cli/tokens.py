@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+import shlex
+from typing import TYPE_CHECKING, Final
 
 from dkronpy.cli.context import Exit
 from dkronpy.cli.output import Column, Listing
@@ -15,6 +16,9 @@ if TYPE_CHECKING:
 
     from dkronpy.cli.context import Context
     from dkronpy.cli.parser import Subcommands
+    from dkronpy.client import Leaver, Token
+
+_MOST_NAMED: Final = 10
 
 
 def add_commands(commands: Subcommands) -> None:
@@ -35,7 +39,13 @@ def add_commands(commands: Subcommands) -> None:
     expiry = create.add_mutually_exclusive_group()
     expiry.add_argument("--expires-in", default="", metavar="DURATION", help="how long it works, such as 90d")
     expiry.add_argument("--expires-at", type=when, metavar="TIME", help=f"until when it works: {WHEN}")
-    revoke = add_command(group, "revoke", revoke_token, "revoke a token at once")
+    revoke = add_command(
+        group,
+        "revoke",
+        revoke_token,
+        "revoke a token at once",
+        more="Its signed links end with it. The command lists them, and what else the token's holder may still have.",
+    )
     for command in (create, revoke):
         command.add_argument("token", metavar="NAME")
 
@@ -44,7 +54,7 @@ def _listing(now: datetime) -> Listing:
     return Listing(
         (
             Column("NAME", lambda token: token["name"], whole=True),
-            Column("ROLES", lambda token: _joined(token["roles"])),
+            Column("ROLES", lambda token: joined(token["roles"])),
             Column(
                 "EXPIRES", lambda token: show_relative(token["expires_at"], now) if token["expires_at"] else "never"
             ),
@@ -56,7 +66,7 @@ def _listing(now: datetime) -> Listing:
     )
 
 
-def _joined(names: list[str]) -> str:
+def joined(names: list[str]) -> str:
     return ", ".join(names)
 
 
@@ -77,5 +87,25 @@ def create_token(context: Context, arguments: Namespace) -> Exit:
 
 
 def revoke_token(context: Context, arguments: Namespace) -> Exit:
-    context.output.done(context.client.revoke_token(arguments.token), f"Revoked token {arguments.token}.")
+    revoked = context.client.revoke_token(arguments.token)
+    context.output.done(revoked, "\n".join([f"Revoked token {arguments.token}.", *aftermath(revoked)]))
     return Exit.OK
+
+
+def aftermath(gone: Token | Leaver) -> list[str]:
+    """Return lines about the links that have ended with a token or a person, and about what its holder may keep."""
+    name, lines = gone["name"], list[str]()
+    if links := gone.get("links"):
+        lines.append("These links have ended:")
+        lines += [f"  {link['job_name']} {link['id']}  {link['description']}".rstrip() for link in links]
+        lines.append(f"To keep their URLs working, which {name} may still know: dkron link take JOB ID")
+        lines.append(f"  or all of them: dkron link take --owner {shlex.quote(name)}")
+    if tokens := gone.get("made_tokens"):
+        lines.append(f"These tokens were made by {name}, and still work: {joined(tokens)}")
+        lines.append("  End one: dkron token revoke NAME")
+    if jobs := gone.get("ping_jobs"):
+        more = f" and {len(jobs) - _MOST_NAMED} more" if len(jobs) > _MOST_NAMED else ""
+        lines.append(f"{name} could read the ping URLs of these jobs: {joined(jobs[:_MOST_NAMED])}{more}")
+        lines.append(f"  See which were read: dkron activity --by {shlex.quote(name)} --kind ping")
+        lines.append("  Replace one: dkron job ping JOB --renew")
+    return lines

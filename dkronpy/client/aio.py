@@ -21,6 +21,7 @@ if TYPE_CHECKING:
         Backfill,
         BackfillAnswer,
         Calendar,
+        Caller,
         ChangedChannel,
         Channel,
         ClusterSettings,
@@ -43,6 +44,7 @@ if TYPE_CHECKING:
         Job,
         JoinCommand,
         KeyReport,
+        Leaver,
         Link,
         Member,
         Move,
@@ -306,6 +308,10 @@ class AsyncClient:
         """Revoke a link, and return it as it was."""
         return await self._ask("DELETE", f"{_job(job)}/links/{quote(link, safe='')}")
 
+    async def take_link(self, job: str, link: str) -> Link:
+        """Take a link over, so that it no longer ends with its owner but with the caller. Its URL stays the same."""
+        return await self._ask("PUT", f"{_job(job)}/links/{quote(link, safe='')}/owner")
+
     async def restore(self, jobs: Sequence[Mapping[str, Any]]) -> None:
         """Store jobs with their counters, in any order. If one is invalid, none is stored."""
         await self._ask("POST", "/v1/restore", query={"atomic": "true"}, body=jobs)
@@ -563,7 +569,7 @@ class AsyncClient:
         return await self._ask("POST", "/v1/tokens", body={"name": name, "roles": [*roles], **expiry})
 
     async def revoke_token(self, name: str) -> Token:
-        """Revoke a token, and return it as it was."""
+        """Revoke a token, and return it as it was, with the `links` that have ended."""
         return await self._ask("DELETE", f"/v1/tokens/{quote(name, safe='')}")
 
     async def sessions(self) -> list[Session]:
@@ -573,6 +579,14 @@ class AsyncClient:
     async def end_session(self, session: str) -> Session:
         """End a session, and return it as it was."""
         return await self._ask("DELETE", f"/v1/sessions/{quote(session, safe='')}")
+
+    async def end_person(self, name: str) -> Leaver:
+        """End the sessions and links of somebody who leaves, and revoke the token of their name."""
+        return await self._ask("DELETE", f"/v1/people/{quote(name, safe='')}")
+
+    async def whoami(self) -> Caller:
+        """Return who the server takes this client for, and what its roles allow."""
+        return await self._ask("GET", "/v1/whoami")
 
     async def executions(
         self, job: str = "", query: Mapping[str, str] | None = None, *, limit: int = 0, page: int = 100

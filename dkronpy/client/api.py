@@ -20,6 +20,7 @@ if TYPE_CHECKING:
         Backfill,
         BackfillAnswer,
         Calendar,
+        Caller,
         ChangedChannel,
         Channel,
         ClusterSettings,
@@ -42,6 +43,7 @@ if TYPE_CHECKING:
         Job,
         JoinCommand,
         KeyReport,
+        Leaver,
         Link,
         Member,
         Move,
@@ -308,6 +310,10 @@ class Client:
         """Revoke a link, and return it as it was."""
         return self._ask("DELETE", f"{_job(job)}/links/{quote(link, safe='')}")
 
+    def take_link(self, job: str, link: str) -> Link:
+        """Take a link over, so that it no longer ends with its owner but with the caller. Its URL stays the same."""
+        return self._ask("PUT", f"{_job(job)}/links/{quote(link, safe='')}/owner")
+
     def restore(self, jobs: Sequence[Mapping[str, Any]]) -> None:
         """Store jobs with their counters, in any order. If one is invalid, none is stored."""
         self._ask("POST", "/v1/restore", query={"atomic": "true"}, body=jobs)
@@ -572,7 +578,7 @@ class Client:
         return self._ask("POST", "/v1/tokens", body={"name": name, "roles": [*roles], **expiry})
 
     def revoke_token(self, name: str) -> Token:
-        """Revoke a token, and return it as it was."""
+        """Revoke a token, and return it as it was, with the `links` that have ended."""
         return self._ask("DELETE", f"/v1/tokens/{quote(name, safe='')}")
 
     def sessions(self) -> list[Session]:
@@ -582,6 +588,14 @@ class Client:
     def end_session(self, session: str) -> Session:
         """End a session, and return it as it was."""
         return self._ask("DELETE", f"/v1/sessions/{quote(session, safe='')}")
+
+    def end_person(self, name: str) -> Leaver:
+        """End the sessions and links of somebody who leaves, and revoke the token of their name."""
+        return self._ask("DELETE", f"/v1/people/{quote(name, safe='')}")
+
+    def whoami(self) -> Caller:
+        """Return who the server takes this client for, and what its roles allow."""
+        return self._ask("GET", "/v1/whoami")
 
     # executions
 

@@ -116,6 +116,31 @@ class Calendar(TypedDict):
     blackouts: list[dict[str, str]]
 
 
+class Caller(TypedDict):
+    """Who sent the request, and what the dashboard has to know about the server."""
+
+    name: str
+    write: bool
+    """Whether they may write any job."""
+    tokens: bool
+    """Whether the server demands a sign-in."""
+    roles: list[dict[str, Any]]
+    """The roles, as in `/v1/roles`."""
+    allows: list[str]
+    """What the roles allow with the `job`; without one, with at least one job, with all jobs and with the cluster."""
+    groups: list[str]
+    """The groups that the identity provider names."""
+    session: bool
+    """Whether the request has the cookie of a session, so that `POST /v1/sign-out` ends it."""
+    via: str
+    """How the server knows who they are. Values: `nothing`, `token`, `token-file`, `provider`, `proxy`."""
+    expires_at: str | None
+    """When their token or session ends."""
+    version: str
+    timezone: str
+    """The cluster's zone, in which jobs without a `timezone` run."""
+
+
 class ChangedChannel(TypedDict):
     """A channel after a write."""
 
@@ -756,6 +781,24 @@ class KeyReport(TypedDict):
     """When listing: how many nodes encrypt with each key."""
 
 
+class Leaver(TypedDict):
+    """What has ended of a person, and what they may still have."""
+
+    name: str
+    sessions: int
+    """How many sessions were ended."""
+    token: bool
+    """Whether a token of this name was revoked."""
+    links: list[Link]
+    """The signed links that have ended."""
+    in_token_file: bool
+    """Whether this server's token file has a token of this name. It still works, and so do its links."""
+    made_tokens: list[str]
+    """The tokens that they have made, and that still work."""
+    ping_jobs: list[str]
+    """The jobs whose ping URLs they could read. These still work."""
+
+
 class Link(TypedDict):
     """A signed link, which runs one job."""
 
@@ -763,6 +806,10 @@ class Link(TypedDict):
     id: str
     created_at: str | None
     created_by: str
+    owner: str | None
+    """The token or person with whose access it ends. Null if it has none in this cluster."""
+    owner_via: str | None
+    """How the owner signs in. Values: `nothing`, `token`, `token-file`, `provider`, `proxy`."""
     expires_at: str | None
     once: bool
     """It can be used only once."""
@@ -1174,6 +1221,12 @@ class Token(TypedDict):
     expired: bool
     token: NotRequired[str]
     """Its text, which is not shown again."""
+    links: NotRequired[list[Link]]
+    """The signed links that have ended with it."""
+    made_tokens: NotRequired[list[str]]
+    """The tokens that were made under its name, and still work."""
+    ping_jobs: NotRequired[list[str]]
+    """The jobs whose ping URLs it could read. These still work."""
 
 
 class Trigger(TypedDict):

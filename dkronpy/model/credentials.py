@@ -1,4 +1,4 @@
-"""The records of tokens, sessions, signed links and secrets."""
+"""The records of tokens, sessions, people, signed links and secrets."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ import msgspec
 
 from dkronpy.model.environment import options_with_secrets, secrets_in
 from dkronpy.model.job import Job
+from dkronpy.model.units import SECOND
 
 
 class Via(StrEnum):
@@ -59,6 +60,9 @@ class TokenRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     def expired(self, now: int) -> bool:
         return 0 < self.expires <= now
 
+    def was_valid(self, at: int) -> bool:
+        return self.since <= at and not self.expired(at) and not 0 < self.revoked < at
+
 
 def new_token() -> str:
     """Return a text that nobody can guess."""
@@ -91,8 +95,51 @@ class WebSession(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """When it was last used, within some minutes."""
     used_from: str = ""
 
+    @property
+    def person(self) -> str:
+        """The key of the person's record."""
+        return person_key(self.issuer, self.subject)
 
-# ---- Signed links. Anyone who has a link can run one job with it, without a token, until it expires or is revoked.
+
+# ---- People who have a session or links.
+
+ABSENT_DAYS: Final = 30
+"""How long a sign-in counts for somebody's links if the identity provider can't be asked about them."""
+
+
+def person_key(issuer: str, subject: str) -> str:
+    """Return the key of a person's record. Those whom a proxy signs in have no issuer, and their name as subject."""
+    return digest_of(f"{issuer}\n{subject}")[:32]
+
+
+class PersonRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
+    """What the identity provider or the proxy has last said about somebody, at the time `confirmed` (ns)."""
+
+    id: str
+    """The key, a dot and a random text: somebody who was forgotten and comes back has another id."""
+    name: str
+    groups: tuple[str, ...]
+    confirmed: int
+    issuer: str = ""
+    sealed: str = ""
+    """The encrypted refresh token, if the provider has given one that outlasts a sign-out."""
+    refused: bool = False
+    """Whether the provider has refused that token."""
+
+    @property
+    def key(self) -> str:
+        return self.id.partition(".")[0]
+
+    def absence(self, now: int) -> str:
+        """Return why the person counts as gone; empty if they don't."""
+        if self.refused:
+            return f"the identity provider no longer confirms {self.name}"
+        if not self.sealed and now - self.confirmed >= ABSENT_DAYS * 86_400 * SECOND:
+            return f"{self.name} has not signed in for {ABSENT_DAYS} days"
+        return ""
+
+
+# ---- Signed links. Anyone who has a link can run one job with it, without a token, as long as its owner may.
 
 SIGNATURE: Final = 20
 """The length of a signature in bytes: 160 bits of HMAC-SHA256."""
@@ -106,6 +153,13 @@ class LinkSecret(msgspec.Struct, frozen=True, gc=False):
     since: int
 
 
+class LinkOwner(msgspec.Struct, frozen=True, gc=False):
+    """A token, whose `id` is its digest, or a person."""
+
+    via: Via
+    id: str
+
+
 class Link(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A link's record. Its key in the store contains the job and the link's id. Times in ns. `type`, `description` and
     `env` are passed to its runs."""
@@ -114,15 +168,28 @@ class Link(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     expires: int
     once: bool = False
     by: str = ""
+    """The owner's name. A server of 0.2.0 drops the fields after `uses` when it counts a use, but keeps this one."""
     type: str = ""
     description: str = ""
     env: dict[str, str] = {}
     used: int = 0
     """When it was last used; 0: never."""
     uses: int = 0
+    owner: LinkOwner | None = None
+    """None if the link was made without a sign-in, or by an earlier release."""
+    taken_from: str = ""
+    """The maker's name, if somebody has taken the link over."""
+    lapse: str = ""
+    """Why the link does not work for lack of its owner, as the leader last saw it."""
+    copied: bool = False
+    """Whether a standby has copied it from another cluster, whose tokens and people it may not know."""
+
+    @property
+    def maker(self) -> str:
+        return self.taken_from or self.by
 
     def fault(self, now: int) -> str | None:
-        """Return why the link can no longer be used; None if it can."""
+        """Return why the link can no longer be used, whoever owns it; None if it can."""
         if now >= self.expires:
             return "the link has expired"
         return "the link can only be used once, and has been used" if self.once and self.uses else None

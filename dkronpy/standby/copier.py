@@ -10,6 +10,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
+from dkronpy.api.access import ANONYMOUS
 from dkronpy.catalog.channels import Channels
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import AnyKind, encode
@@ -105,6 +106,8 @@ class Copier(Writer):
             new: Any = None if text is None else kind.decode(text)
         except msgspec.DecodeError:
             return _UNREADABLE
+        if kind is keys.link and new is not None and new.by != ANONYMOUS:
+            new = replace(new, copied=True)
         id = kind.id(name, rest)
         stored = self._mirror.get(kind, id)
         old = None if stored is None else stored.value

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import secrets
 import time
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
@@ -38,6 +39,10 @@ class IdentityProvider:
         """Whether it decodes the client's id and secret, as RFC 6749 says."""
         self.asked: list[str] = []
         """The paths of all requests."""
+        self.grants_offline = True
+        """Whether it grants the scope offline_access. Its other refresh tokens end when the person signs out."""
+        self.refresh_tokens: set[str] = set()
+        """Those that are valid. Each works once."""
         self._codes: dict[str, dict[str, str]] = {}
 
     def settings(self, **more: Any) -> dict[str, Any]:
@@ -90,13 +95,26 @@ class IdentityProvider:
         login = base64.b64decode(request.headers["Authorization"].removeprefix("Basic ")).decode().split(":", 1)
         if [unquote_plus(part) if self.decodes else part for part in login] != [CLIENT, self.secret]:
             return web.json_response({"error": "invalid_client"}, status=401)
+        if form["grant_type"] == "refresh_token":
+            if form["refresh_token"] not in self.refresh_tokens:
+                return web.json_response({"error": "invalid_grant"}, status=400)
+            self.refresh_tokens.remove(str(form["refresh_token"]))
+            return self._tokens()
         begun = self._codes.pop(str(form["code"]), None)
         digest = hashlib.sha256(str(form["code_verifier"]).encode()).digest()
         proven = begun and base64.urlsafe_b64encode(digest).rstrip(b"=").decode() == begun["code_challenge"]
         if not proven or form["redirect_uri"] != begun["redirect_uri"]:
             return web.json_response({"error": "invalid_grant"}, status=400)
-        claims = {"sub": "1", "sid": "session1", "nonce": begun["nonce"], **self.claims}
-        return web.json_response({"access_token": "access", "token_type": "Bearer", "id_token": self.signed(**claims)})
+        scope = begun["scope"]
+        if not (self.grants_offline and begun.get("prompt") == "consent"):
+            scope = scope.replace("offline_access", "")
+        return self._tokens({"scope": scope}, sid="session1", nonce=begun["nonce"])
+
+    def _tokens(self, more: dict[str, str] | None = None, **claims: Any) -> web.Response:
+        self.refresh_tokens.add(refresh := f"refresh-{secrets.token_hex(8)}")
+        id_token = self.signed(**{"sub": "1", **claims, **self.claims})
+        tokens = {"access_token": "access", "token_type": "Bearer", "id_token": id_token, "refresh_token": refresh}
+        return web.json_response(tokens | (more or {}))
 
     async def _userinfo(self, request: web.Request) -> web.Response:
         assert request.headers["Authorization"] == "Bearer access"

@@ -22,6 +22,7 @@ from joserfc.jwt import ClaimsOption, JWTClaimsRegistry
 
 from dkronpy import __version__
 from dkronpy.config import Settings
+from dkronpy.model.credentials import person_key
 from dkronpy.model.units import SECOND
 from dkronpy.net.proxies import by_proxy, proxy_problem
 from dkronpy.net.requests import LONGEST_HEADER
@@ -45,6 +46,10 @@ class ProviderError(Exception):
 
 class ProviderDown(ProviderError):
     """The provider does not answer as it should. Trying again may help."""
+
+
+class GrantRefused(ProviderError):
+    """The provider no longer accepts a code or a refresh token."""
 
 
 class _Refusal(msgspec.Struct):
@@ -92,20 +97,21 @@ async def call(
     if response.status >= 500:
         raise ProviderDown(f"{where} answered {response.status}: try again later")
     if response.status != 200:
-        raise ProviderError(f"{where} answered {response.status}{_reason(body)}")
+        raise _refusal(f"{where} answered {response.status}", body)
     try:
         return msgspec.json.decode(body, type=shape)
     except msgspec.DecodeError as error:
         raise ProviderError(f"{where} gave an answer at {urlsplit(url).path} that can't be used: {error}") from None
 
 
-def _reason(body: bytes) -> str:
+def _refusal(answer: str, body: bytes) -> ProviderError:
     try:
         refusal = msgspec.json.decode(body, type=_Refusal)
     except msgspec.DecodeError:
-        return ""
+        return ProviderError(answer)
     reason = ": ".join(filter(None, (refusal.error, refusal.error_description)))
-    return f": {reason[:300]}" if reason else ""
+    kind = GrantRefused if refusal.error == "invalid_grant" else ProviderError
+    return kind(f"{answer}: {reason[:300]}" if reason else answer)
 
 
 # ---- The identity provider: what it publishes about itself, and its statements about people.
@@ -133,6 +139,8 @@ _ALGORITHMS: Final = [
 ]
 """Those that need no shared secret."""
 _LOGOUT: Final = "http://schemas.openid.net/event/backchannel-logout"
+OFFLINE: Final = "offline_access"
+"""The scope of refresh tokens that outlast a sign-out. Others say nothing about whether a person has gone."""
 
 
 class Description(msgspec.Struct, frozen=True):
@@ -157,9 +165,13 @@ class Attempt(msgspec.Struct, frozen=True):
     """The view of the dashboard to which the browser returns."""
 
 
-class _Tokens(msgspec.Struct):
-    id_token: str
+class Grant(msgspec.Struct, frozen=True):
+    """The provider's tokens. Without a `scope`, they have the one that was asked for."""
+
+    id_token: str = ""
     access_token: str = ""
+    refresh_token: str | None = None
+    scope: str | None = None
 
 
 class Statement(msgspec.Struct, frozen=True):
@@ -167,6 +179,14 @@ class Statement(msgspec.Struct, frozen=True):
 
     claims: Mapping[str, Any]
     id_token: str
+    refresh_token: str
+    """Empty unless it outlasts a sign-out."""
+
+
+def groups_in(claims: Mapping[str, Any], settings: Settings) -> tuple[str, ...]:
+    """Return the groups in what the provider says about a person."""
+    groups: Any = claims.get(settings.oidc_groups_claim) or []
+    return (groups,) if isinstance(groups, str) else tuple(group for group in groups if isinstance(group, str))
 
 
 class Provider:
@@ -191,8 +211,9 @@ class Provider:
             code_challenge_method="S256",
         )
         await asyncio.to_thread(self._secret)  # if it can't be read, say so before the person signs in
+        prompt = "consent" if OFFLINE in self.settings.oidc_scopes else None  # OpenID Connect demands it for that scope
         url, _ = client.create_authorization_url(
-            provider.authorization_endpoint, attempt.state, attempt.verifier, nonce=attempt.nonce
+            provider.authorization_endpoint, attempt.state, attempt.verifier, nonce=attempt.nonce, prompt=prompt
         )
         return url
 
@@ -202,6 +223,8 @@ class Provider:
         provider = await self._describe()
         form = prepare_token_request("authorization_code", "", back, code=code, code_verifier=attempt.verifier)
         tokens = await self._tokens(provider, form)
+        if not tokens.id_token:
+            raise ProviderError("the identity provider's answer has no id_token: add openid to oidc-scopes")
         token = await self._decoded(tokens.id_token)
         expected = {
             "nonce": attempt.nonce,
@@ -215,17 +238,35 @@ class Provider:
             raise _unaccepted(error) from None
         named = any(claim in claims for claim in self.settings.name_claims)
         whole = named and self.settings.oidc_groups_claim in claims
-        if provider.userinfo_endpoint and tokens.access_token and not whole:
-            more = await call(
-                provider.userinfo_endpoint,
-                dict[str, Any],
-                self._ca_file,
-                headers={"Authorization": f"Bearer {tokens.access_token}"},
-            )
-            if more.get("sub") != claims["sub"]:
-                raise ProviderError("the identity provider mixed up two people: sign in again")
-            return Statement({**more, **claims}, tokens.id_token)
-        return Statement(claims, tokens.id_token)
+        more = None if whole else await self._userinfo(tokens)
+        if more is not None and more.get("sub") != claims["sub"]:
+            raise ProviderError("the identity provider mixed up two people: sign in again")
+        lasts = OFFLINE in self.settings.oidc_scopes and OFFLINE in (tokens.scope or OFFLINE).split()
+        return Statement({**(more or {}), **claims}, tokens.id_token, (lasts and tokens.refresh_token) or "")
+
+    async def refresh(self, refresh_token: str) -> Grant:
+        """Ask whether a person is still there. Raises GrantRefused if not, and ProviderError."""
+        form = urlencode({"grant_type": "refresh_token", "refresh_token": refresh_token})
+        return await self._tokens(await self._describe(), form)
+
+    async def groups(self, grant: Grant, person: str) -> tuple[str, ...] | None:
+        """Return the groups of the person with this key; None if the provider says nothing about them. Raises
+        ProviderError."""
+        claims = (await self._decoded(grant.id_token)).claims if grant.id_token else None
+        if claims is None or self.settings.oidc_groups_claim not in claims:
+            claims = await self._userinfo(grant) or claims
+        if claims is None:
+            return None
+        if person_key(self.settings.oidc_issuer, claims.get("sub", "")) != person:
+            raise ProviderError("the identity provider mixed up two people")
+        return groups_in(claims, self.settings)
+
+    async def _userinfo(self, grant: Grant) -> dict[str, Any] | None:
+        """Return what else the provider says about a person; None if it can't be asked."""
+        url = (await self._describe()).userinfo_endpoint
+        if not (url and grant.access_token):
+            return None
+        return await call(url, dict[str, Any], self._ca_file, headers={"Authorization": f"Bearer {grant.access_token}"})
 
     async def sign_out_url(self, id_token: str, back: str) -> str | None:
         """Return where the person ends their session at the provider, and then comes `back`; None if it has no such
@@ -264,13 +305,13 @@ class Provider:
     def _ca_file(self) -> Path | None:
         return self.settings.oidc_ca_file
 
-    async def _tokens(self, provider: Description, form: str) -> _Tokens:
+    async def _tokens(self, provider: Description, form: str) -> Grant:
         """Ask for tokens as this cluster. RFC 6749 (2.3.1) percent-encodes the client's id and secret in the header.
         Some providers don't decode them, so after a refusal they are sent as they are."""
 
-        async def ask(form: str, **headers: str) -> _Tokens:
+        async def ask(form: str, **headers: str) -> Grant:
             headers["Content-Type"] = "application/x-www-form-urlencoded"
-            return await call(provider.token_endpoint, _Tokens, self._ca_file, headers=headers, form=form)
+            return await call(provider.token_endpoint, Grant, self._ca_file, headers=headers, form=form)
 
         client, secret = self.settings.oidc_client_id, await asyncio.to_thread(self._secret)
         offered = provider.token_endpoint_auth_methods_supported or ("client_secret_basic",)
@@ -281,7 +322,7 @@ class Provider:
         try:
             return await ask(form, Authorization=aiohttp.encode_basic_auth(*encoded))
         except ProviderError as error:
-            if isinstance(error, ProviderDown) or encoded == (client, secret) or ":" in client:
+            if isinstance(error, ProviderDown | GrantRefused) or encoded == (client, secret) or ":" in client:
                 raise
         return await ask(form, Authorization=aiohttp.encode_basic_auth(client, secret))
 

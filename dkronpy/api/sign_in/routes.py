@@ -8,7 +8,7 @@ import secrets
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Callable
 from html import escape
-from typing import Any, Final
+from typing import Final
 from urllib.parse import quote
 
 import msgspec
@@ -19,7 +19,7 @@ from dkronpy.api.answers import Problem, answer
 from dkronpy.api.context import Context
 from dkronpy.api.senders import address_of
 from dkronpy.api.sign_in.people import COOKIE, Person, base_url, checked_name, drop_cookie, set_cookie
-from dkronpy.api.sign_in.provider import Attempt, Provider, ProviderDown, ProviderError, Statement
+from dkronpy.api.sign_in.provider import Attempt, Provider, ProviderDown, ProviderError, Statement, groups_in
 from dkronpy.config import Settings
 from dkronpy.model.access import Access, Need
 from dkronpy.model.credentials import WebSession
@@ -79,6 +79,7 @@ class SignInRoutes:
         self._access_of = access_of
         self._settings = context.services.settings
         self._sessions = context.services.catalog.sessions
+        self._people = context.services.catalog.people
         self._now = context.services.now
         self._known: Provider | None = None
 
@@ -129,10 +130,11 @@ class SignInRoutes:
             provider = self._provider(settings)
             statement = await provider.statement(request.query.get("code", ""), attempt, base + BACK)
             session = self._session(settings, statement, address_of(request, settings))
-            access = self._access_of(Person(session.name, session.groups))
-            cookie = await self._sessions.begin(session, [role.name for role in access.roles])
         except ProviderError as error:
             return _page(error)
+        await self._people.signed_in(session, statement.refresh_token)
+        access = self._access_of(Person(session.name, session.groups))
+        cookie = await self._sessions.begin(session, [role.name for role in access.roles])
         response = web.Response(
             status=302, headers={**_PRIVATE, "Location": f"../../ui/{quote(attempt.page, safe=_OF_PAGES)}"}
         )
@@ -156,12 +158,9 @@ class SignInRoutes:
             name = checked_name(name)
         except ValueError as error:
             raise ProviderError(str(error)) from None
-        groups: Any = claims.get(settings.oidc_groups_claim) or []
-        if isinstance(groups, str):
-            groups = [groups]
         return WebSession(
             name=name,
-            groups=tuple(group for group in groups if isinstance(group, str)),
+            groups=groups_in(claims, settings),
             since=now,
             expires=now + settings.session_lifetime,
             issuer=settings.oidc_issuer,

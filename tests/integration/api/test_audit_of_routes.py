@@ -64,6 +64,7 @@ STEPS: list[tuple[str, str, str, Any, tuple[str, str, str]]] = [
     ("clearExecutions", "DELETE", "/v1/jobs/a/executions", None, ("cleared", "job", "a")),
     ("createLink", "POST", "/v1/jobs/a/links", {}, ("created", "link", "a")),
     ("useLink", "POST", "{path}", None, ("used", "link", "a")),
+    ("takeLink", "PUT", "/v1/jobs/a/links/{id}/owner", None, ("changed", "link", "a")),
     ("revokeLink", "DELETE", "/v1/jobs/a/links/{id}", None, ("deleted", "link", "a")),
     (
         *("askBackfill", "POST", "/v1/jobs/a/backfill"),
@@ -112,6 +113,8 @@ STEPS: list[tuple[str, str, str, Any, tuple[str, str, str]]] = [
     ("removeKey", "POST", "/v1/keyring/remove", KEY, ("deleted", "keyring", "")),
     ("putRole", "PUT", "/v1/roles/team", {"level": "viewer"}, ("created", "role", "team")),
     ("createToken", "POST", "/v1/tokens", {"name": "ci", "roles": ["team"]}, ("created", "token", "ci")),
+    ("createToken", "POST", "/v1/tokens", {"name": "ben", "roles": ["team"]}, ("created", "token", "ben")),
+    ("endPerson", "DELETE", "/v1/people/ben", None, ("ended", "session", "ben")),
     ("revokeToken", "DELETE", "/v1/tokens/ci", None, ("deleted", "token", "ci")),
     ("deleteRole", "DELETE", "/v1/roles/team", None, ("deleted", "role", "team")),
     ("dismiss", "POST", "/v1/nodes/a1/leave", None, ("left", "node", "a1")),

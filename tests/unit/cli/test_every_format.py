@@ -103,6 +103,8 @@ LINK = {
     "id": "k3j9",
     "created_at": "2026-11-20T12:00:00Z",
     "created_by": "ann",
+    "owner": "ops",
+    "owner_via": "token",
     "expires_at": "2026-11-22T12:00:00Z",
     "once": True,
     "uses": 1,
@@ -257,6 +259,24 @@ TOKEN = {
     "expired": False,
 }
 TOKENS = [TOKEN, {**TOKEN, "name": "old", "expires_at": None, "used_at": None, "used_from": ""}]
+LEFT = {"links": [{**LINK, "fault": "token ci was revoked"}], "made_tokens": ["spare"], "ping_jobs": ["far"]}
+SESSION = {
+    "id": "3f9a1c0b77de" + "0" * 52,
+    "name": "anna",
+    "roles": ["team-a"],
+    "created_at": "2026-11-21T10:00:00Z",
+    "expires_at": "2026-11-21T22:00:00Z",
+    "used_at": "2026-11-21T11:00:00Z",
+    "from": "192.0.2.7",
+}
+CALLER = {
+    "name": "ci",
+    "roles": ROLES,
+    "allows": ["view", "output", "run", "edit", "view-all"],
+    "groups": [],
+    "via": "token",
+    "expires_at": "2026-11-23T12:00:00Z",
+}
 STATS = [*runs(), *runs("quick", (0.001, 0.25))]
 PING = {"job_name": "backup", "path": "/v1/ping/4f0c", "url": "https://cron.example.com/v1/ping/4f0c"}
 PAUSE = {"paused": True, "since": "2026-11-21T12:00:00Z", "reason": "moving", "by": "ops"}
@@ -339,6 +359,7 @@ COMMANDS: dict[str, tuple[tuple[str, ...], dict[tuple[str, str], Any]]] = {
     "keyring remove": (("a2V5",), {("POST", "/v1/keyring/remove"): KEYS}),
     "keyring use": (("a2V5",), {("POST", "/v1/keyring/use"): KEYS}),
     "link list": ((), {("GET", "/v1/links"): [LINK]}),
+    "link take": (("backup", "k3j9"), {("PUT", "/v1/jobs/backup/links/k3j9/owner"): {**LINK, "fault": None}}),
     "link revoke": (("backup", "k3j9"), {("DELETE", "/v1/jobs/backup/links/k3j9"): LINK}),
     "node drain": (("n2",), {("POST", "/v1/nodes/n2/drain"): MEMBERS[1]}),
     "node list": ((), {("GET", "/v1/members"): MEMBERS}),
@@ -371,9 +392,14 @@ COMMANDS: dict[str, tuple[tuple[str, ...], dict[tuple[str, str], Any]]] = {
             ("POST", "/v1/standby/promote"): STANDBY | {"standby": False},
         },
     ),
+    "session end": (
+        ("--person", "anna"),
+        {("DELETE", "/v1/people/anna"): {"name": "anna", "sessions": 2, "token": True, "in_token_file": True, **LEFT}},
+    ),
+    "session list": ((), {("GET", "/v1/sessions"): [SESSION]}),
     "standby status": ((), {("GET", "/v1/standby"): STANDBY}),
     "token list": ((), {("GET", "/v1/tokens"): TOKENS}),
-    "token revoke": (("ci",), {("DELETE", "/v1/tokens/ci"): TOKEN}),
+    "token revoke": (("ci",), {("DELETE", "/v1/tokens/ci"): TOKEN | LEFT}),
     "trigger cancel": (
         ("backup", str(TRIGGER["group"])),
         {("DELETE", f"/v1/jobs/backup/triggers/{TRIGGER['group']}"): TRIGGER},
@@ -381,6 +407,7 @@ COMMANDS: dict[str, tuple[tuple[str, ...], dict[tuple[str, str], Any]]] = {
     "unpause": ((), {("POST", "/v1/unpause"): {"paused": False}}),
     "version": ((), {}),
     "watch": ((), {("GET", "/v1/overview"): OVERVIEW, ("GET", "/v1/members"): MEMBERS}),
+    "whoami": ((), {("GET", "/v1/whoami"): CALLER}),
 }
 
 

@@ -1,4 +1,4 @@
-"""`dkron role` and `dkron token`."""
+"""`dkron role`, `dkron token`, `dkron session`, and taking links over."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import json
 
 from tests.support.fake_api import FakeServer
 from tests.unit.cli.conftest import Dkron
-from tests.unit.cli.test_every_format import ROLE, TOKEN
+from tests.unit.cli.test_every_format import LINK, ROLE, SESSION, TOKEN
 
 
 def test_a_token_is_printed_alone(dkron: Dkron, server: FakeServer) -> None:
@@ -43,3 +43,23 @@ def test_a_role_is_only_replaced_on_demand(dkron: Dkron, server: FakeServer) -> 
     result = dkron(*create)
     assert (result.code, len(server.seen("PUT"))) == (1, 1)
     assert "--replace" in result.err
+
+
+def test_a_session_is_ended_by_the_start_of_its_id(dkron: Dkron, server: FakeServer) -> None:
+    server.on("GET", "/v1/sessions", [SESSION, {**SESSION, "id": "3f00"}])
+    server.on("DELETE", f"/v1/sessions/{SESSION['id']}", SESSION)
+    assert [dkron("session", "end", start).code for start in ("3f", "", "anna")] == [2, 3, 3]
+    assert "--person anna" in dkron("session", "end", "anna").err
+    assert not server.seen("DELETE")
+    assert dkron("session", "end", "3f9a1c0b77de").out == "Ended a session of anna.\n"
+
+
+def test_take_over_all_links_of_an_owner(dkron: Dkron, server: FakeServer) -> None:
+    owners = {"a": ("ann", "ben"), "b": (None, "ann"), "c": ("ops", "ann")}
+    links = [{**LINK, "id": id, "owner": owner, "created_by": maker} for id, (owner, maker) in owners.items()]
+    server.on("GET", "/v1/links", links)
+    for link in links:
+        server.on("PUT", f"/v1/jobs/backup/links/{link['id']}/owner", {**link, "fault": None})
+    result = dkron("link", "take", "--owner", "ann")
+    assert result.out == "Took over link a of job backup.\nTook over link b of job backup.\n"
+    assert [dkron("link", "take", *words).code for words in ((), ("backup",), ("--owner", "nobody"))] == [2, 2, 3]

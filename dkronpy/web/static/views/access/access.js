@@ -1,8 +1,9 @@
-// Who may use the cluster: tokens, roles, and the people who are signed in.
+// Who may use the cluster: tokens, roles, the people who are signed in, and signed links.
 import { html } from '../../lib.js';
 import { href } from '../../core/router.js';
 import { who } from '../../core/session.js';
 import { Heading } from '../../parts/page.js';
+import { Links } from './links.js';
 import { Roles } from './roles.js';
 import { Sessions } from './sessions.js';
 import { Tokens } from './tokens.js';
@@ -11,6 +12,7 @@ const TABS = [
   { name: 'tokens', title: 'Tokens', view: Tokens },
   { name: 'roles', title: 'Roles', view: Roles },
   { name: 'people', title: 'Signed in', view: Sessions },
+  { name: 'links', title: 'Links', view: Links },
 ];
 
 /** `tab`: the name of one of the tabs. */

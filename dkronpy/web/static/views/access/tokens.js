@@ -12,6 +12,7 @@ import { Card, Empty, Failure } from '../../parts/page.js';
 import { inWords, RoleNames } from '../../parts/roles.js';
 import { Field } from '../editor/field.js';
 import { useDraft, useSaving } from '../editor/form.js';
+import { Aftermath } from './links.js';
 
 const VALID = { '30d': '30 days', '90d': '90 days', '365d': 'a year', '': 'until it is revoked' };
 const BLANK = { name: '', roles: [], expires_in: '90d' };
@@ -20,13 +21,14 @@ export function Tokens() {
   const { data, error, reload } = useLoad((signal) => get('tokens', {}, { signal }), []);
   const [asking, setAsking] = useState(false);
   const [made, setMade] = useState(null);
+  const [gone, setGone] = useState(null);
   const soon = useThrottled(reload, 1000);
   useEvents(['activity'], [], (name) => (name === 'ready' || name === 'activity') && soon());
   const revoke = async ({ name }) => {
-    const text = `Revoke ${name}? Programs that use it are refused from now on.`;
+    const text = `Revoke ${name}? Programs that use it are refused from now on, and its signed links end.`;
     if (!(await confirm('Revoke the token', text, { action: 'Revoke', danger: true }))) return;
     if (made?.name === name) setMade(null);
-    if (await attempt(() => ask('DELETE', `tokens/${encodeURIComponent(name)}`), `${name} was revoked.`)) reload();
+    if (await attempt(() => ask('DELETE', `tokens/${encodeURIComponent(name)}`).then((answer) => answer.json()).then(setGone), `${name} was revoked.`)) reload();
   };
   const done = (token) => {
     setAsking(false);
@@ -37,6 +39,7 @@ export function Tokens() {
       ${who.value?.tokens && html`<button type="button" class="button primary" onClick=${() => setAsking(true)}><${Icon} name="plus" />New token</button>`}</div>
     <div class="stack">
       ${made && html`<${Made} key=${made.token} made=${made} onDone=${() => setMade(null)} />`}
+      ${gone && html`<${Aftermath} gone=${gone} />`}
       ${error && html`<${Failure} error=${error} />`}
       ${data && html`<${Card} flush title="">${data.length ? html`<${Table} tokens=${data} onRevoke=${revoke} />`
         : html`<${Empty}>No tokens yet, besides those in the servers’ token file.<//>`}<//>`}
