@@ -60,7 +60,7 @@ from dkronpy.api.secrets import SecretRoutes
 from dkronpy.api.senders import address_of
 from dkronpy.api.servers import ServerRoutes
 from dkronpy.api.sign_in.routes import SignInRoutes
-from dkronpy.api.sign_in.upkeep import OwnerUpkeep
+from dkronpy.api.owner_upkeep import OwnerUpkeep
 from dkronpy.api.silences import SilenceRoutes
 from dkronpy.api.standby import StandbyRoutes, check_writable
 from dkronpy.api.streams import Streams

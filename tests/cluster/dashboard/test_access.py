@@ -29,10 +29,10 @@ class Guarded:
         self.browser = browser
         self.origin = f"http://{HOST}:{agent.port}"
 
-    def call(self, method: str, path: str, body: object = None) -> Any:
-        """Send a request as an administrator."""
+    def call(self, method: str, path: str, body: object = None, token: str = ROOT) -> Any:
+        """Send a request, by default as an administrator."""
         data = None if body is None else json.dumps(body).encode()
-        headers = {"Authorization": f"Bearer {ROOT}"}
+        headers = {"Authorization": f"Bearer {token}"}
         request = urllib.request.Request(f"{self.origin}/v1/{path}", data, headers, method=method)
         with urllib.request.urlopen(request, timeout=30) as answer:
             return json.loads(answer.read() or b"null")
@@ -228,3 +228,24 @@ def test_a_server_that_lets_everybody_in_says_so(dashboard: Dashboard) -> None:
     dashboard.browser.shows("This server lets everybody in", "No tokens yet")
     assert "New token" not in dashboard.browser.text()
     assert dashboard.browser.violations() == []
+
+
+def test_take_over_a_link_that_has_ended_with_its_token(guarded: Guarded) -> None:
+    browser = guarded.browser
+    guarded.job("deploy")
+    link = guarded.call("POST", "jobs/deploy/links", token=guarded.token("ci", "editor"))
+    guarded.sign_in(ROOT, "/access")
+    browser.click('button[aria-label="Revoke ci"]')
+    browser.click("dialog button", "Revoke")
+    browser.shows("Links to deploy have ended with ci.")
+    browser.click("a", "take them over")
+    browser.shows("token ci was revoked")
+    assert browser.violations() == []
+    browser.click("button", "Take over")
+    browser.click("dialog button", "Take over")
+    browser.shows("The link is yours now.", "works until")
+    assert guarded.call("POST", link["path"].removeprefix("/v1/"))["job_name"] == "deploy"
+    browser.until("!document.querySelector('dialog')")
+    browser.click("td button", "Revoke")
+    browser.click("dialog button", "Revoke")
+    browser.shows("No links.")

@@ -91,7 +91,7 @@ async def test_links_and_their_use(node: ApiNode, api: TestClient) -> None:
     node.now += SECOND
     async with api.delete(f"/v1/jobs/job1/links/{link['id']}") as response:
         assert response.status == 200
-    acts = [("created", "link", "job1", ""), ("used", "link", "job1", ""), ("deleted", "link", "job1", "")]
+    acts = [("created", "link", "job1", ""), ("used", "link", "job1", "made by api"), ("deleted", "link", "job1", "")]
     assert await _told(api, kind="link") == acts
     assert [act["by"] for act in await _activity(api, action="used")] == [link["id"]]
 
