@@ -48,6 +48,7 @@ from dkronpy.api.notifications import NotificationRoutes
 from dkronpy.api.openapi import DocumentRoutes
 from dkronpy.api.output import OutputRoutes
 from dkronpy.api.overview import OverviewRoutes
+from dkronpy.api.owner_upkeep import OwnerUpkeep
 from dkronpy.api.period import PeriodRoutes
 from dkronpy.api.recipients import RecipientRoutes
 from dkronpy.api.refresh import RefreshRoutes
@@ -60,7 +61,6 @@ from dkronpy.api.secrets import SecretRoutes
 from dkronpy.api.senders import address_of
 from dkronpy.api.servers import ServerRoutes
 from dkronpy.api.sign_in.routes import SignInRoutes
-from dkronpy.api.owner_upkeep import OwnerUpkeep
 from dkronpy.api.silences import SilenceRoutes
 from dkronpy.api.standby import StandbyRoutes, check_writable
 from dkronpy.api.streams import Streams
