@@ -158,7 +158,7 @@ def duration(request: web.Request, name: str) -> int | None:
     if not text:
         return None
     try:
-        return parse_duration(text)
+        return parse_duration(text, years=True)
     except ValueError as error:
         raise invalid((name, str(error))) from None
 

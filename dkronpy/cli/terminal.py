@@ -12,7 +12,7 @@ from functools import cached_property
 from itertools import accumulate
 from typing import Any, Final, Self, TypeVar
 
-from dkronpy.model.units import parse_with_unit, show_span
+from dkronpy.model.units import parse_period, show_span
 
 # ---- The terminal that standard output is connected to: its size and colours, and how texts fit on it.
 
@@ -161,7 +161,7 @@ def parse_when(text: str, now: datetime) -> str:
 
 
 def _span(text: str) -> timedelta:
-    return timedelta(microseconds=parse_with_unit(text) // 1000)
+    return timedelta(microseconds=parse_period(text) // 1000)
 
 
 def show_time(text: str | None) -> str:

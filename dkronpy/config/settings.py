@@ -444,7 +444,7 @@ class Settings(SignInSettings, NotificationSettings):
     ] = 1000
     retention_age: Annotated[
         int | None,
-        values.limit(parse_duration, unit="d"),
+        values.age,
         About(Group.STORAGE, "DURATION", "how long the history keeps executions, or none", "none"),
     ] = None
     retention_size: Annotated[
@@ -459,7 +459,7 @@ class Settings(SignInSettings, NotificationSettings):
     ] = None
     retention_failed_age: Annotated[
         int | None,
-        values.limit(parse_duration, unit="d"),
+        values.age,
         About(Group.STORAGE, "DURATION", "how long the history keeps failed executions, if not retention-age", "none"),
     ] = None
     retention_output: Annotated[
@@ -469,7 +469,7 @@ class Settings(SignInSettings, NotificationSettings):
     ] = 256_000
     retention_activity: Annotated[
         int | None,
-        values.limit(parse_duration, unit="d"),
+        values.age,
         About(Group.STORAGE, "DURATION", "how long the history keeps the audit log, or none"),
     ] = parse_duration("365d")
 

@@ -9,6 +9,7 @@ import base64
 import binascii
 import re
 from enum import Enum, StrEnum
+from functools import partial
 from ipaddress import IPv4Network, IPv6Network, ip_network
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -96,6 +97,10 @@ def limit(parse: Callable[[str], int], no_limit: int | None = None, unit: str = 
     return BeforeValidator(checked)
 
 
+age = limit(partial(parse_duration, years=True), unit="d")
+"""Parse how long the history keeps something."""
+
+
 def parse_count(text: str) -> int:
     """Return a number of executions. Raises ValueError."""
     match = _WHOLE.fullmatch(text)
@@ -125,7 +130,7 @@ def duration(least: int = 0) -> BeforeValidator:
     """Parse a duration of at least `least` ns; a number is taken as ns."""
 
     def parse(value: Any) -> Any:
-        ns = parse_duration(value) if isinstance(value, str) else value
+        ns = parse_duration(value, years=True) if isinstance(value, str) else value
         if isinstance(ns, int) and ns < least:
             raise ValueError(f'"{value}" is too short: it must be at least {format_duration(least)}')
         return ns

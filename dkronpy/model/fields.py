@@ -21,7 +21,7 @@ from dkronpy.model.document import Document, Shown, field_errors
 from dkronpy.model.environment import as_env
 from dkronpy.model.scalars import as_text, kind
 from dkronpy.model.times import parse_rfc3339, rfc3339
-from dkronpy.model.units import SECOND, format_duration, format_size, parse_duration, parse_size, parse_with_unit
+from dkronpy.model.units import SECOND, format_duration, format_size, parse_duration, parse_period, parse_size
 
 MAX_NAME: Final = 64
 MAX_TEXT: Final = 1000
@@ -140,7 +140,7 @@ Env = Annotated[dict[EnvName, EnvValue], Field(max_length=MAX_ENTRIES), BeforeVa
 GroupName = Annotated[
     str, AfterValidator(check_group_name), WithJsonSchema({"type": "string", "pattern": f"^{_GROUP_NAME.pattern}$"})
 ]
-Duration = Annotated[int, _duration(parse_with_unit), Shown(format_duration), WithJsonSchema({"type": "string"})]
+Duration = Annotated[int, _duration(parse_period), Shown(format_duration), WithJsonSchema({"type": "string"})]
 """Text such as 1h30m, stored in ns."""
 Seconds = Annotated[int, _duration(parse_duration), Shown(format_duration), WithJsonSchema({"type": "string"})]
 """A duration for which a number without a unit means seconds."""

@@ -40,6 +40,7 @@ _NAMES: Final = {
     for name in names.split()
 }
 """The names of units in lower case. An upper-case M is rejected: it could mean minutes or months."""
+_YEARS: Final = ("y", "yr", "yrs", "year", "years")
 _STEPS: Final = (("d", 86400), ("h", 3600), ("m", 60), ("s", 1))
 _PART: Final = re.compile(r"([0-9]*)(?:([.,])([0-9]*))?\s*([a-zA-Zµμ]+)(?:[\s,]+(?:and\s+)?(?=[0-9.]))?")
 _BARE: Final = re.compile(r"[0-9]+(?:\.[0-9]*)?|\.[0-9]+")
@@ -53,9 +54,10 @@ _ALLOWED: Final = "write it as 90s, 5m, 1h30m or 2d (units: ns, us, ms, s, m, h,
 
 
 @functools.lru_cache(4096)
-def parse_duration(text: str) -> int:
+def parse_duration(text: str, *, years: bool = False) -> int:
     """Read a duration: `1h30m`, `1.5h`, `5min`, `1 hour 30 minutes`, `2 weeks`, `PT5M`, `01:30:00`. The parts come in
-    any order. A bare number is in seconds.
+    any order. A bare number is in seconds. With `years`, `3y` is three times 365 days: don't allow that in a text that
+    is stored as it was written, which earlier releases must read.
 
     Returns nanoseconds, 0 … 2^63 - 1; smaller fractions are cut off. Raises ValueError that says what is allowed."""
     written = text.strip() if len(text) <= _LONGEST_TEXT else ""
@@ -77,6 +79,8 @@ def parse_duration(text: str) -> int:
         if part is None or not (part[1] or part[3]) or (part[2] == "," and len(part[3]) == 3):
             break
         unit, fraction = _DURATION_UNITS.get(part[4]) or _NAMES.get(part[4].lower()), part[3] or ""
+        if years and part[4].lower() in _YEARS:
+            unit = 365 * DAY
         if unit is None or part[4] == "M":
             raise ValueError(_unknown_unit(shown, part[4]))
         total += int(part[1] or 0) * unit + int(fraction or 0) * unit // 10 ** len(fraction)
@@ -88,7 +92,7 @@ def parse_duration(text: str) -> int:
     return total
 
 
-def parse_with_unit(text: str) -> int:
+def parse_with_unit(text: str, *, years: bool = False) -> int:
     """Read a duration like `parse_duration`, but reject numbers without a unit, except 0. Use it for values that
     people also give in minutes or days."""
     bare = text.strip()
@@ -96,13 +100,18 @@ def parse_with_unit(text: str) -> int:
         raise ValueError(f"{bare[:20]!r} has no unit: write {bare[:20]}s, {bare[:20]}m, {bare[:20]}h or {bare[:20]}d")
     if _CLOCK.fullmatch(bare):
         raise ValueError(f"{bare!r} is a time of day: write a duration with units, such as 1h30m")
-    return parse_duration(text)
+    return parse_duration(text, years=years)
+
+
+def parse_period(text: str) -> int:
+    """Read how long something is kept or valid, or how long ago it was: a duration with units, years among them."""
+    return parse_with_unit(text, years=True)
 
 
 def _unknown_unit(shown: str, unit: str) -> str:
     if unit == "M":
         return f"{shown} could mean minutes or months: write m for minutes, or days as in 30d"
-    if unit.lower() in ("mo", "month", "months", "y", "yr", "year", "years"):
+    if unit.lower() in ("mo", "month", "months", *_YEARS):
         return f"{shown} has no fixed length: write days, as in 30d or 365d"
     return f"{shown} is not a duration: {_ALLOWED}"
 

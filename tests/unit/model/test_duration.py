@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from dkronpy.model.units import format_duration, parse_duration, parse_with_unit, show_span
+from dkronpy.model.units import format_duration, parse_duration, parse_period, parse_with_unit, show_span
 
 
 @pytest.mark.parametrize(
@@ -49,6 +49,13 @@ from dkronpy.model.units import format_duration, parse_duration, parse_with_unit
 )
 def test_parse(text, ns):
     assert parse_duration(text) == ns
+
+
+@pytest.mark.parametrize(("text", "days"), [("3y", 1095), ("1 Year 2 weeks", 379), ("10 yrs", 3650)])
+def test_only_periods_have_years(text, days):
+    assert parse_period(text) == parse_duration(f"{days}d")
+    with pytest.raises(ValueError, match="write days"):
+        parse_with_unit(text)
 
 
 @pytest.mark.parametrize(
