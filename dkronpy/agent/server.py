@@ -112,7 +112,7 @@ class Server:
         metrics.registry.register(ClusterGauges(self.leading, self.mirror, members, self._node_offsets, time.time_ns))
         self._clocks = Clocks()
         where = at_start.activity_log
-        self._activity_log = ActivityLog(where, at_start.node_name) if where else None
+        self._activity_log = ActivityLog(where, at_start.node_name, at_start.data_dir) if where else None
         self._own_key: tuple[bytes, ...] = ()
         sealing = Sealing(self._sealing_keys, lambda: self._own_key)
         self._catalog = catalog = Catalog(
@@ -176,8 +176,6 @@ class Server:
         settings = self._settings()
         self._mover = moving.Mover(settings.node_name, self.mirror, dialer, self._rpc_keys, self._known, self.leader)
         self._successor.check_addresses()
-        if self._activity_log is not None:
-            self._activity_log.check()
         self._own_key = store_key(settings.data_dir, create=settings.encrypt is None and self.replication is not None)
         try:
             if self.replication is not None:

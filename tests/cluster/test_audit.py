@@ -44,8 +44,14 @@ def test_acts_are_in_the_history_and_in_the_log(make_agent: Callable[..., Agent]
     assert len(lines(log)) == 1
 
 
-def test_a_server_does_not_start_without_its_log(make_agent: Callable[..., Agent], tmp_path: Path) -> None:
-    agent = make_agent(options=[f"--activity-log={tmp_path}/none/acts.log"])
-    agent.launch()
-    assert agent.wait(30) == 1
-    assert f"activity-log: can't write {tmp_path}/none/acts.log: No such file or directory" in agent.logged()
+def test_a_server_schedules_without_its_log(make_agent: Callable[..., Agent], tmp_path: Path) -> None:
+    log = tmp_path / "drive" / "dkron" / "acts.log"
+    agent = make_agent(options=[f"--activity-log={log}"]).start()
+    agent.job("a", "true", schedule="@every 1s")
+    until(lambda: agent.get("/v1/jobs/a")["success_count"], 60, "the job runs")
+    for path in ("/health", "/v1/overview"):
+        assert f"acts can't be written to {log}" in agent.get(path)["warnings"][0]
+    assert f"acts can't be written to {log}" in agent.logged()
+    (tmp_path / "drive").mkdir()
+    until(lambda: not agent.get("/health").get("warnings"), 60, "the warning ends")
+    assert [(act["action"], act["name"]) for act in lines(log)] == [("created", "a")]

@@ -19,6 +19,8 @@ LOCAL: Final = ("/dev/log", "/var/run/syslog", "/var/run/log")
 """Where the machine's own daemon may listen."""
 _PRIORITY: Final = 9 << 3 | 6
 """The facility cron, the severity informational."""
+_TAG: Final = "[dkron]"
+"""As in Dkron, so that filters for its output go on working."""
 _TIMEOUT: Final = 30.0
 """Seconds until the daemon must have taken the next lines."""
 
@@ -79,16 +81,16 @@ async def send(connection: socket.socket, header: str, messages: Sequence[str]) 
         await loop.sock_sendall(connection, part)
 
 
-def local_header(priority: int = _PRIORITY) -> str:
+def local_header(priority: int = _PRIORITY, tag: str = _TAG) -> str:
     """Return the header that daemons expect on their own socket."""
     now = time.localtime()
-    return f"<{priority}>{time.strftime('%b', now)} {now.tm_mday:2d} {time.strftime('%H:%M:%S', now)} {_tag()}"
+    return f"<{priority}>{time.strftime('%b', now)} {now.tm_mday:2d} {time.strftime('%H:%M:%S', now)} {_sender(tag)}"
 
 
 def _remote_header() -> str:
     now = datetime.now().astimezone().isoformat(timespec="seconds").replace("+00:00", "Z")
-    return f"<{_PRIORITY}>{now} {socket.gethostname()} {_tag()}"
+    return f"<{_PRIORITY}>{now} {socket.gethostname()} {_sender(_TAG)}"
 
 
-def _tag() -> str:
-    return f"[dkron][{os.getpid()}]: "
+def _sender(tag: str) -> str:
+    return f"{tag}[{os.getpid()}]: "

@@ -6,7 +6,8 @@ import asyncio
 import json
 import re
 import socket
-from collections.abc import AsyncIterator
+import threading
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
@@ -15,10 +16,10 @@ import pytest
 
 from dkronpy.agent import activity_log
 from dkronpy.agent.activity_log import ActivityLog
-from dkronpy.agent.startup import StartError
 from dkronpy.catalog.audit import ArchivedStore
 from dkronpy.catalog.controls import Controls
 from dkronpy.model.activity import AuditEntry
+from dkronpy.reports.processors import syslog
 from dkronpy.store.contract import Unavailable
 from tests.support.memory_store import Fault, MemoryData
 from tests.unit.catalog.server import KEYS, NOW, server
@@ -31,6 +32,7 @@ REFUSED = AuditEntry(AT, "ben", "refused", "job", "a", origin="192.0.2.2", count
 @pytest.fixture(autouse=True)
 def hurried(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(activity_log, "AGAIN", 0.01)
+    monkeypatch.setattr(activity_log, "_AT_END", 60)
 
 
 @asynccontextmanager
@@ -46,18 +48,20 @@ def lines(path: Path) -> list[Any]:
     return [json.loads(line) for line in path.read_text().splitlines()] if path.exists() else []
 
 
-async def grows(path: Path, number: int) -> list[Any]:
+async def until(condition: Callable[[], object]) -> None:
     async with asyncio.timeout(60):
-        while len(lines(path)) < number:  # noqa: ASYNC110 -- files have no events
+        while not condition():  # noqa: ASYNC110 -- files and faults have no events
             await asyncio.sleep(0.01)
+
+
+async def grows(path: Path, number: int) -> list[Any]:
+    await until(lambda: len(lines(path)) >= number)
     return lines(path)
 
 
 async def test_each_act_is_a_line_and_the_file_may_be_rotated(tmp_path: Path) -> None:
     path = tmp_path / "acts.log"
-    log = ActivityLog(str(path), "n1")
-    log.check()
-    assert path.stat().st_mode & 0o777 == 0o600
+    log = ActivityLog(str(path), "n1", tmp_path)
     async with running(log):
         log.add("1", ACT)
         assert await grows(path, 1) == [
@@ -79,29 +83,79 @@ async def test_each_act_is_a_line_and_the_file_may_be_rotated(tmp_path: Path) ->
                 "node": "n1",
             }
         ]
+        assert path.stat().st_mode & 0o777 == 0o600
         path.rename(tmp_path / "acts.log.1")
         log.add("2", REFUSED)
         assert [(line["id"], line["allowed"]) for line in await grows(path, 1)] == [("2", False)]
 
 
 async def test_acts_wait_while_the_file_cannot_be_written(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
-    folder = tmp_path / "gone"
-    log = ActivityLog(str(folder / "acts.log"), "n1")
-    with pytest.raises(StartError, match=r"can't write .*/acts.log: No such file"):
-        log.check()
+    path = tmp_path / "drive" / "dkron" / "acts.log"
+    log = ActivityLog(str(path), "n1", tmp_path)
     async with running(log):
+        await until(lambda: log.fault)
+        assert log.fault == (
+            f"acts can't be written to {path}: its directory is missing and can't be created: No such file or directory"
+        )
         for number in range(3):
             log.add(str(number), ACT)
-        async with asyncio.timeout(60):
-            while log.fault is None:  # noqa: ASYNC110 -- a property of the log
-                await asyncio.sleep(0.01)
-        assert "No such file" in log.fault
-        folder.mkdir()
-        assert [line["id"] for line in await grows(folder / "acts.log", 3)] == ["0", "1", "2"]
-    async with asyncio.timeout(60):
-        while log.fault is not None:  # noqa: ASYNC110 -- a property of the log
-            await asyncio.sleep(0.01)
-    assert len([record for record in caplog.records if "kept in memory" in record.message]) == 1
+        (tmp_path / "drive").mkdir()
+        await until(lambda: not log.fault)
+    assert [line["id"] for line in lines(path)] == ["0", "1", "2"]
+    assert len([record for record in caplog.records if "they wait" in record.message]) == 1
+
+
+async def test_a_directory_that_vanishes_is_noticed_without_an_act(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(activity_log, "LOOK_EVERY", 0.01)
+    path = tmp_path / "drive" / "dkron" / "acts.log"
+    (tmp_path / "drive").mkdir()
+    log = ActivityLog(str(path), "n1", tmp_path)
+    async with running(log):
+        await until(path.exists)
+        (tmp_path / "drive").rename(tmp_path / "elsewhere")
+        await until(lambda: log.fault)
+
+
+async def test_acts_that_wait_outlive_restarts(tmp_path: Path) -> None:
+    path = tmp_path / "drive" / "dkron" / "acts.log"
+    for number in range(4):
+        if number == 2:
+            (tmp_path / "drive").mkdir()
+        log = ActivityLog(str(path), "n1", tmp_path)
+        log.add(str(number), ACT)
+        async with running(log):
+            pass
+    assert [(line["id"], line["name"]) for line in lines(path)] == [(str(number), "grüße") for number in range(4)]
+
+
+async def test_a_damaged_file_of_waiting_acts_stops_nothing(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
+    (tmp_path / activity_log.UNWRITTEN).write_text("[[")
+    log = ActivityLog(str(tmp_path / "acts.log"), "n1", tmp_path)
+    async with running(log):
+        log.add("1", ACT)
+    assert len(lines(tmp_path / "acts.log")) == 1
+    assert activity_log.UNWRITTEN in caplog.text
+
+
+async def test_a_stop_during_a_write_repeats_no_act(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    path, append, stopped = tmp_path / "acts.log", activity_log._append, threading.Event()
+
+    def slowly(file: str, data: bytes) -> None:
+        append(file, data)
+        stopped.wait(60)
+
+    monkeypatch.setattr(activity_log, "_append", slowly)
+    log = ActivityLog(str(path), "n1", tmp_path)
+    log.add("1", ACT)
+    task = asyncio.create_task(log.run())
+    await grows(path, 1)
+    task.cancel()
+    await asyncio.sleep(0)
+    stopped.set()
+    await asyncio.wait([task])
+    assert len(lines(path)) == 1
 
 
 def test_a_full_disk_leaves_no_half_line() -> None:
@@ -111,7 +165,7 @@ def test_a_full_disk_leaves_no_half_line() -> None:
 
 async def test_what_waits_is_written_at_the_end(tmp_path: Path) -> None:
     path = tmp_path / "acts.log"
-    log = ActivityLog(str(path), "n1")
+    log = ActivityLog(str(path), "n1", tmp_path)
     task = asyncio.create_task(log.run())
     await asyncio.sleep(0)
     log.add("1", ACT)
@@ -120,11 +174,11 @@ async def test_what_waits_is_written_at_the_end(tmp_path: Path) -> None:
     assert len(lines(path)) == 1
 
 
-async def test_syslog_gets_messages_of_rfc_5424() -> None:
+async def test_syslog_gets_messages_of_rfc_5424(tmp_path: Path) -> None:
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as daemon:
         daemon.bind(("127.0.0.1", 0))
         daemon.setblocking(False)
-        log = ActivityLog(f"udp://127.0.0.1:{daemon.getsockname()[1]}", "n1")
+        log = ActivityLog(f"udp://127.0.0.1:{daemon.getsockname()[1]}", "n1", tmp_path)
         async with running(log), asyncio.timeout(60):
             log.add("1", ACT)
             log.add("2", REFUSED)
@@ -134,6 +188,18 @@ async def test_syslog_gets_messages_of_rfc_5424() -> None:
                 match = re.fullmatch(header, text)
                 assert match, text
                 assert json.loads(match[1])["name"] == name
+
+
+async def test_the_local_syslog_gets_the_tag_dkron(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as daemon:
+        daemon.bind("")  # the kernel chooses a name
+        daemon.setblocking(False)
+        monkeypatch.setattr(syslog, "LOCAL", [daemon.getsockname()])
+        log = ActivityLog("syslog", "n1", tmp_path)
+        async with running(log), asyncio.timeout(60):
+            log.add("1", ACT)
+            text = (await asyncio.get_running_loop().sock_recv(daemon, 9999)).decode()
+    assert re.fullmatch(r"<85>\w{3} [ \d]\d [\d:]{8} dkron\[\d+\]: activity: \{.*\}\n", text)
 
 
 async def test_only_committed_acts_are_archived() -> None:
