@@ -5050,7 +5050,7 @@ components:
             several lines work.'}
         env: {type: string, x-type: map, description: Environment variables.}
         cwd: {type: string, x-type: text, description: The working directory.}
-        su: {type: string, x-type: text, description: 'The user or user:group to run as. The agent must be root.'}
+        su: {type: string, x-type: text, description: 'The user or user:group to run as. The agent must be allowed to change users.'}
         payload: {type: string, x-type: text, description: 'Standard input, in base64.'}
         timeout: {type: string, x-type: duration, description: 'How long a run may take. Then its process group gets TERM, and KILL after
             kill_grace.'}

@@ -59,6 +59,7 @@ from dkronpy.replication.rules import Standing
 from dkronpy.rpc import tls as rpc
 from dkronpy.rpc.dialer import Dialer, open_session
 from dkronpy.runner.protocol import RunnerError
+from dkronpy.runner.rights import withhold
 from dkronpy.schedule import ScheduleError, local_zone
 from dkronpy.tasks import leaves, needed
 from dkronpy.threads import Threads
@@ -80,6 +81,7 @@ def run(loaded: Loaded, *, reload: Callable[[], Loaded], hung_up: Callable[[], b
     `reload` reads the configuration again, for HUP. `hung_up` says whether a HUP came before the node could handle
     it."""
     settings = loaded.settings
+    withhold()  # before there are other threads
     logs.configure(settings.log_level, settings.log_format, settings.node_name)
     for warning in loaded.warnings:
         log.warning("%s", warning)

@@ -31,6 +31,7 @@ from dkronpy.rpc.channel import MAX_FRAME, ChannelError, Keys, answer, converse
 from dkronpy.rpc.dialer import Dialer, answered_within
 from dkronpy.rpc.tls import Handler, websocket_handler
 from dkronpy.runner.directories import Directories
+from dkronpy.runner.rights import passed_on
 from dkronpy.store.contract import StoreError
 from dkronpy.tasks import needed
 
@@ -185,7 +186,9 @@ class Drilled:
         seconds = strike.frozen / SECOND if strike.fault is DrillFault.FREEZE else patience
         arguments = [strike.fault, str(os.getpid()), str(seconds), str(self._settings().data_dir / "lock")]
         command = [sys.executable, "-I", "-S", saboteur.__file__, *arguments, sys.executable, *sys.orig_argv[1:]]
-        with subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True) as process:  # noqa: ASYNC220
+        with passed_on():  # it may become the next agent
+            process = subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True)  # noqa: ASYNC220
+        with process:
             await asyncio.sleep((strike.at - time.time_ns()) / SECOND)
             probe = self._catalog.mirror.jobs.get(PROBE)
             if probe is None or strike_of(probe.value) != strike:

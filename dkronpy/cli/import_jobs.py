@@ -80,8 +80,8 @@ def _advise(context: Context, arguments: Namespace, made: Sequence[Plan]) -> Non
     """Print what the user has to do."""
     new = [plan.job.document for plan in made if plan.action in ("created", "changed")]
     if users := {str(job["executor_config"]["su"]) for job in new if "su" in (job.get("executor_config") or ())}:
-        text = f"jobs run as {', '.join(sorted(users))}, which fails unless the agents of their nodes run as root"
-        context.note(f"dkron: {plain(text)} or as the same user")
+        text = f"jobs run as {', '.join(sorted(users))}, which fails unless their nodes have job-users.conf"
+        context.note(f"dkron: {plain(text)}, or run as root or as the same user")
     if "prefix" in arguments and any(plan.action == "kept" and "tags" in plan.differs for plan in made):
         others = not arguments.dry_run and any(plan.action == "created" for plan in made)
         fix = "import only these again, with --prefix, or the others run twice" if others else "use --prefix"

@@ -226,7 +226,7 @@ SHELL: Final = Description(
         ),
         Option("env", OptionType.MAP, "Environment variables."),
         Option("cwd", description="The working directory."),
-        Option("su", description="The user or user:group to run as. The agent must be root."),
+        Option("su", description="The user or user:group to run as. The agent must be allowed to change users."),
         Option("payload", description="Standard input, in base64."),
         Option(
             "timeout",

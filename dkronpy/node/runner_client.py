@@ -13,6 +13,7 @@ from typing import Final
 from dkronpy.model.order import Ended, ExecutionStatus, Grown, Key, Order, Started
 from dkronpy.runner.child import ROOT, module_command
 from dkronpy.runner.protocol import TOLD_TO_END, Connection, RunnerError
+from dkronpy.runner.rights import passed_on
 from dkronpy.runner.shell import inherited
 from dkronpy.runner.slots import Slot
 from dkronpy.runner.spool import output_directory, read_output, spool_name
@@ -130,21 +131,22 @@ class RunnerClient:
 
 
 def _start_runner(spool: Path) -> list[str]:
-    """Start a runner in the background, and wait until it serves. It inherits our user, limits and environment.
+    """Start a runner in the background, and wait until it serves. It gets our user, rights, limits and environment.
 
     Returns the name of its slot, followed by the slots of earlier runners that still have executions.
 
     Raises: RunnerError.
     """
-    done = subprocess.run(
-        module_command("dkronpy.runner", "--spool", str(spool.absolute())),
-        cwd=ROOT,
-        env=inherited(os.environ),
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        start_new_session=True,
-        check=False,
-    )
+    with passed_on():
+        done = subprocess.run(
+            module_command("dkronpy.runner", "--spool", str(spool.absolute())),
+            cwd=ROOT,
+            env=inherited(os.environ),
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            start_new_session=True,
+            check=False,
+        )
     if done.returncode:
         raise RunnerError(done.stderr.decode(errors="replace").strip().rpartition("\n")[2])  # without a traceback
     return done.stdout.decode().split()

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Final, TextIO
 
 from dkronpy.loops import Separated
+from dkronpy.runner import rights
 from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.runner import Runner
 from dkronpy.runner.shell import inherited
@@ -60,6 +61,7 @@ def _run(path: Path, parent: TextIO) -> int:
     """Serve the spool, and report to `parent` that the runner has started or why it can't. Returns the exit status."""
     try:
         os.chdir("/")
+        rights.withhold()
         with asyncio.Runner(loop_factory=_RunnerLoop) as loop:
             loop.run(_serve(path, parent))
     except (RunnerError, OSError, ValueError) as error:

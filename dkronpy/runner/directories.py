@@ -10,7 +10,7 @@ import os
 import re
 import shutil
 import stat
-from collections.abc import Collection
+from collections.abc import Collection, Generator
 from pathlib import Path
 from typing import Final
 from urllib.parse import quote
@@ -22,6 +22,7 @@ from dkronpy.files.documents import parse_one
 from dkronpy.files.text import decoded
 from dkronpy.model.execution import execution_id
 from dkronpy.model.order import Key
+from dkronpy.runner.rights import as_owner
 
 log = logging.getLogger(__name__)
 
@@ -53,14 +54,19 @@ class Directories:
         job, group, attempt, node = key
         return self.of_job(job) / quote(execution_id(group, attempt, node), safe="")
 
-    def make(self, key: Key, owner: tuple[int, int] | None) -> Path:
-        """Create an execution's directory, owned by this (user, group) if given. Raises OSError."""
+    def make(self, key: Key) -> Path:
+        """Create an execution's directory. Raises OSError."""
         path = self.of_execution(key)
         path.parent.mkdir(mode=0o755, parents=True, exist_ok=True)
         path.mkdir(mode=0o755, exist_ok=True)
-        if owner is not None:
-            os.chown(path, *owner, follow_symlinks=False)
         return path
+
+    def give(self, key: Key, uid: int, gid: int) -> None:
+        """Give an execution's directory to another user. Raises OSError."""
+        path = self.of_execution(key)
+        path.parent.parent.chmod(0o700)  # or `../..` would lead to the runs of other jobs
+        path.chmod(0o755)  # whatever the umask: the runner still enters it
+        os.chown(path, uid, gid, follow_symlinks=False)
 
     def leave(self, key: Key) -> bool:
         """Remove an ended execution's directory if it is empty. Returns whether it remains."""
@@ -95,7 +101,7 @@ def read_return_data(directory: Path) -> tuple[str, str]:
     Returns (compact JSON, ""), or ("", the problem), or ("", "") if there is neither file."""
     for name in ("return_data.json", "return_data.yaml"):
         try:
-            text = _read(directory / name)
+            text = _read(directory, name)
             if text is None:
                 continue
             encoded = msgspec.json.encode(msgspec.json.decode(text) if name.endswith(".json") else _yaml(decoded(text)))
@@ -118,11 +124,12 @@ def _yaml(text: str) -> object:
         raise ValueError(f"a value does not fit its type ({error}): put it in quotes, without a tag") from error
 
 
-def _read(path: Path) -> bytes | None:
+def _read(directory: Path, name: str) -> bytes | None:
     """Return the content of a regular file, or None if it doesn't exist. Never blocks on a pipe and never follows a
     link, whatever the job has put there. Raises OSError, ValueError."""
     try:
-        descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC)
+        with _inside(directory) as inside:
+            descriptor = os.open(name, os.O_RDONLY | os.O_NONBLOCK | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=inside)
     except FileNotFoundError:
         return None
     try:
@@ -136,6 +143,17 @@ def _read(path: Path) -> bytes | None:
     return content
 
 
+@contextlib.contextmanager
+def _inside(directory: Path) -> Generator[int]:
+    """Open an execution's directory, and act as its owner. Raises OSError."""
+    descriptor = os.open(directory, os.O_PATH | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)
+    try:
+        with as_owner(descriptor):
+            yield descriptor
+    finally:
+        os.close(descriptor)
+
+
 def _age(name: str) -> tuple[int, int, str]:
     """Sort key: when the execution was due."""
     group, attempt, node = name.split("-", 2)
@@ -146,10 +164,11 @@ def _delete(directory: Path) -> None:
     """Delete a directory, or as much of it as possible."""
     problems = list[object]()
     try:
-        shutil.rmtree(directory, onerror=lambda _function, _path, error: problems.append(error[1]))
-    except RecursionError as error:  # the job has nested hundreds of directories
+        with _inside(directory) as inside:  # only empties it, so its last problem is that `.` can't be deleted
+            shutil.rmtree(".", onerror=lambda _function, _path, error: problems.append(error[1]), dir_fd=inside)
+        directory.rmdir()
+    except (OSError, RecursionError) as error:  # the job may have nested hundreds of directories
         problems.append(error)
-    if problems:
         log.warning("can't delete an old execution's directory: %s", directory, extra={"error": str(problems[0])})
 
 

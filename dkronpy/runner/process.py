@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import ctypes
-import errno
 import fcntl
 import logging
 import os
@@ -22,6 +21,7 @@ from typing import Final, NamedTuple, TypeVarTuple
 
 from dkronpy.model.execution import Usage
 from dkronpy.runner.measured import measured
+from dkronpy.runner.rights import as_owner
 
 log = logging.getLogger(__name__)
 
@@ -40,6 +40,8 @@ _MAYBE_IGNORED: Final = (
 )
 """Signals that a job must not inherit as ignored. Python ignores the first two, and the agent's parent may have ignored
 others."""
+_OUT_OF_REACH: Final = (FileNotFoundError, ProcessLookupError, PermissionError)
+"""What a look into /proc raises if the process has ended, or belongs to a user whom the runner can't become."""
 _TICKS: Final = os.sysconf("SC_CLK_TCK")
 _PAGE: Final = os.sysconf("SC_PAGE_SIZE")
 _PR_SET_CHILD_SUBREAPER: Final = 36
@@ -91,8 +93,16 @@ class Child(NamedTuple):
     inode: int
 
 
-def spawn(path: str, argv: tuple[str, ...], env: Mapping[str, str], stdin: int, account: Account | None) -> Child:
-    """Start a process in its own session, with standard output and error going to one pipe.
+def spawn(
+    path: str,
+    argv: tuple[str, ...],
+    env: Mapping[str, str],
+    stdin: int,
+    account: Account | None,
+    as_user: Callable[[], None] | None = None,
+) -> Child:
+    """Start a process in its own session, with standard output and error going to one pipe. With an `account`, the
+    process calls `as_user` once it has changed its user. That must take no lock.
 
     The process's end of the pipe is open for reading too. So the pipe stays intact while no runner reads it, and
     writing to it never fails.
@@ -106,7 +116,7 @@ def spawn(path: str, argv: tuple[str, ...], env: Mapping[str, str], stdin: int, 
         end = os.open(f"/proc/self/fd/{pipe}", os.O_RDWR | os.O_CLOEXEC)
         try:
             fast = account is None and max(stdin, end) < _inherited_file_limit() // 2
-            pid = _spawn(path, argv, env, stdin, end) if fast else _fork(account, path, argv, env, stdin, end)
+            pid = _spawn(path, argv, env, stdin, end) if fast else _fork(account, as_user, path, argv, env, stdin, end)
         finally:
             os.close(end)
         return Child(MainProcess(pid, earliest, _now()), pipe, os.fstat(pipe).st_ino)
@@ -127,7 +137,13 @@ def _spawn(path: str, argv: tuple[str, ...], env: Mapping[str, str], stdin: int,
 
 
 def _fork(
-    account: Account | None, path: str, argv: tuple[str, ...], env: Mapping[str, str], stdin: int, output: int
+    account: Account | None,
+    as_user: Callable[[], None] | None,
+    path: str,
+    argv: tuple[str, ...],
+    env: Mapping[str, str],
+    stdin: int,
+    output: int,
 ) -> int:
     """Like `_spawn`, which is three times as fast but can't change the user, nor pass on high descriptors."""
     if account is not None:
@@ -144,16 +160,18 @@ def _fork(
         user=account.uid if account else None,
         group=account.gid if account else None,
         extra_groups=account.groups if account else None,
-        preexec_fn=_prepare_child,  # takes no lock, so other threads do no harm
+        preexec_fn=partial(_prepare_child, as_user),  # takes no lock, so other threads do no harm
     )
     popen.returncode = 0  # `reap` waits for the process, not Popen
     return popen.pid
 
 
-def _prepare_child() -> None:
+def _prepare_child(as_user: Callable[[], None] | None) -> None:
     _lower_file_limit()
     for signum in _MAYBE_IGNORED:
         signal.signal(signum, signal.SIG_DFL)
+    if as_user is not None:
+        as_user()
 
 
 def raise_file_limit() -> None:
@@ -305,12 +323,19 @@ def reopen_pipe(members: Sequence[Process], inode: int) -> int:
     wanted = f"pipe:[{inode}]"
     for process in members:
         directory = Path(f"/proc/{process.pid}/fd")
-        with suppress(FileNotFoundError, ProcessLookupError, PermissionError):  # it has ended or changed its user
+        with suppress(*_OUT_OF_REACH), as_owner(str(directory.parent)):
             for name in sorted(os.listdir(directory), key=int):
                 with suppress(FileNotFoundError):  # it has just closed this descriptor
                     if os.readlink(directory / name) == wanted:
                         return os.open(directory / name, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
     return -1
+
+
+def output_pipe(pid: int) -> int | None:
+    """Return the inode of a process's standard output; None if it has closed that, or is out of reach."""
+    with suppress(*_OUT_OF_REACH), as_owner(f"/proc/{pid}"):
+        return os.stat(f"/proc/{pid}/fd/1").st_ino
+    return None
 
 
 def boot_id() -> str:
@@ -337,14 +362,12 @@ def _has_variable(pid: int, variable: bytes) -> bool:
 
 
 def _environment(pid: int) -> list[bytes]:
-    """Return the variables with which a process started; none if it has ended or is another user's."""
+    """Return the variables with which a process started; none if it is out of reach."""
     try:
-        with open(f"/proc/{pid}/environ", "rb", buffering=0) as file:
+        with as_owner(f"/proc/{pid}"), open(f"/proc/{pid}/environ", "rb", buffering=0) as file:
             return file.read().split(b"\0")
-    except OSError as error:
-        if error.errno in {errno.ENOENT, errno.ESRCH, errno.EACCES, errno.EPERM}:
-            return []
-        raise
+    except _OUT_OF_REACH:
+        return []
 
 
 def _signal(send: Callable[[int, int], None], number: int, signum: signal.Signals) -> None:

@@ -114,11 +114,7 @@ class Launcher:
         """Start the command, whose `output` the caller reads. Raises: NotStartedError."""
         env, cwd, preferred = environment(config, order, self._base, login.variables, time.time_ns()), config.cwd, ""
         if config.run_dir:
-            directory = _make_directory(self._directories, order, login.account)
-            if config.output_file:
-                output.copy_to(directory)
-                if output.copy is not None:
-                    output.copy.lease()
+            directory = self._make_directory(order, login.account, output if config.output_file else None)
             variables = given(config, order)
             env |= of_directory(config, order, directory, self._directories.data_dir) | variables
             if not cwd:
@@ -126,7 +122,31 @@ class Launcher:
             env["PWD"] = cwd
         env[process.MARK] = mark
         start = _Start(arguments(config, order), env, cwd, preferred, config.payload, login.account)
-        return _by_script(start, self._base) if _may_hang(start, self._mounts.network_drives()) else _directly(start)
+        may_hang = _may_hang(start, self._mounts.network_drives())
+        if login.account is None or not os.geteuid():
+            return _by_script(start, self._base) if may_hang else _directly(start)
+        # Only root can reach all that the job's user can, so the process looks for its directory and program itself.
+        try:
+            if not config.cwd:  # except for the run's directory, which the user can't reach by its path
+                command.enter(cwd, "", env)
+                start = start._replace(cwd="")
+            return _by_script(start._replace(account=None), self._base, login.account) if may_hang else _as_user(start)
+        finally:
+            os.chdir("/")
+
+    def _make_directory(self, order: Order, account: process.Account | None, output: SpoolOutput | None) -> Path:
+        """Create the run's directory, with a copy of the `output` if that is given. Raises NotStartedError."""
+        try:
+            directory = self._directories.make(order.key)
+            if output is not None:
+                output.copy_to(directory)
+                if output.copy is not None:
+                    output.copy.lease()
+            if account is not None:
+                self._directories.give(order.key, account.uid, account.gid)
+        except OSError as error:
+            raise NotStartedError(f"run_dir: can't create {error.filename}: {error.strerror}") from error
+        return directory
 
 
 class _Start(NamedTuple):
@@ -152,12 +172,40 @@ def _directly(start: _Start) -> process.Child:
         os.chdir("/")
 
 
-def _by_script(start: _Start, base: Mapping[str, str]) -> process.Child:
-    """The job's variables could disturb Python. So it only gets those by which the next runner knows the run."""
+def _as_user(start: _Start) -> process.Child:
+    """The new process takes the steps as the job's user. If one fails, it leaves the reason in a file."""
+
+    def become_command() -> None:
+        try:
+            command.enter(start.cwd, start.preferred, start.env)
+            os.execve(command.locate(start.argv[0], start.env), start.argv, start.env)
+        except (NotStartedError, OSError, ValueError) as error:
+            failure = error if isinstance(error, NotStartedError) else command.explain(error, start.argv[0])
+            os.pwrite(reason.fileno(), marshal.dumps((str(failure), failure.exit_code)), 0)
+            raise
+
+    stdin = command.open_input(start.payload)
+    try:
+        with open(os.memfd_create("reason"), "rb") as reason:
+            try:
+                return process.spawn(start.argv[0], start.argv, start.env, stdin, start.account, become_command)
+            except subprocess.SubprocessError as error:
+                if written := reason.read():
+                    raise NotStartedError(*marshal.loads(written)) from error
+                raise
+    except (OSError, ValueError, subprocess.SubprocessError) as error:
+        raise command.explain(error, start.argv[0]) from error
+    finally:
+        os.close(stdin)
+
+
+def _by_script(start: _Start, base: Mapping[str, str], account: process.Account | None = None) -> process.Child:
+    """The script runs as `account`. The job's variables could disturb Python. So it only gets those by which the next
+    runner knows the run."""
     env = {**base, **{name: start.env[name] for name in (process.MARK, KEY) if name in start.env}}
     stdin = command.open_input(marshal.dumps((*start[:-1], tuple(start.account or ()))))
     try:
-        return process.spawn(sys.executable, _SCRIPT, env, stdin, None)
+        return process.spawn(sys.executable, _SCRIPT, env, stdin, account)
     except (OSError, ValueError, subprocess.SubprocessError) as error:
         raise NotStartedError(f"can't start the command: {error}") from error
     finally:
@@ -180,13 +228,6 @@ def _may_hang(start: _Start, drives: Set[str]) -> bool:
                     line = _INTERPRETER.match(file.read(256))
                 return line is not None and leads_to(drives, os.path.join(cwd, os.fsdecode(line[1])))
     return False
-
-
-def _make_directory(directories: Directories, order: Order, account: process.Account | None) -> Path:
-    try:
-        return directories.make(order.key, None if account is None else (account.uid, account.gid))
-    except OSError as error:
-        raise NotStartedError(f"run_dir: can't create {error.filename}: {error.strerror}") from error
 
 
 # ---- Executors that have a process of their own: how the runner starts it.

@@ -138,11 +138,9 @@ class Supervisor:
         if spawned is None and same_boot:
             # The runner died just before it started the process, or before it recorded the start.
             main = process.find_main_process(self._mark(execution))
-            if main is not None:
-                with suppress(FileNotFoundError):  # the process has closed its output
-                    inode = os.stat(f"/proc/{main.pid}/fd/1").st_ino
-                    spawned = self._spawned(execution, execution.accepted.at, main, inode)
-                    self._listener.started(execution, spawned)
+            if main is not None and (inode := process.output_pipe(main.pid)) is not None:
+                spawned = self._spawned(execution, execution.accepted.at, main, inode)
+                self._listener.started(execution, spawned)
         if spawned is None or spawned.main is None or not same_boot:
             self._listener.finished(execution, State.LOST, None, _GONE)
             return

@@ -15,6 +15,7 @@ from dkronpy.model.shell import ShellConfig
 from dkronpy.model.units import SECOND, format_duration
 from dkronpy.runner.command import NotStartedError
 from dkronpy.runner.process import Account
+from dkronpy.runner.rights import may_change_users
 from dkronpy.threads import Threads
 
 _USERS: Final = Threads("the user database", 100)
@@ -65,11 +66,14 @@ def _other(user: str, group: str) -> Login:
     except KeyError:
         raise NotStartedError(f"su: there is no group {group!r} on this node") from None
     variables = {"HOME": entry.pw_dir, "USER": entry.pw_name, "LOGNAME": entry.pw_name}
-    if os.geteuid() != 0:
-        if (entry.pw_uid, gid) == (os.geteuid(), os.getegid()):
-            return Login(None, variables)
-        raise NotStartedError(f"su: only root can run as {user!r}: run the agent as root, or as that user without su")
-    return Login(Account(entry.pw_uid, gid, groups_of(entry.pw_name, gid)), variables)
+    if may_change_users():
+        return Login(Account(entry.pw_uid, gid, groups_of(entry.pw_name, gid)), variables)
+    if (entry.pw_uid, gid) == (os.geteuid(), os.getegid()):
+        return Login(None, variables)
+    raise NotStartedError(
+        f"su: this node can't run jobs as {user!r}: add the drop-in deploy/systemd/job-users.conf to its unit, or run "
+        "the agent as root"
+    )
 
 
 def groups_of(user: str, gid: int) -> list[int]:

@@ -1,7 +1,7 @@
 """A real systemd with its journal, as the first process of namespaces of its own.
 
-Of this machine it only sees /usr, read-only and without its units. /etc, /var and /root are in the test's folder, so
-they outlive a restart."""
+Of this machine it only sees /usr, read-only and without its units, and the folders that a test shares. /etc, /var and
+/root are in the test's folder, so they outlive a restart. It only has other users than root if root runs the test."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import subprocess
 import uuid
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Final
+from typing import Final, Self
 
 import pytest
 
@@ -24,6 +24,8 @@ cd "$1"
 mount -t tmpfs root root
 cd root
 mkdir -p usr etc var run dev proc sys tmp root old
+chmod 755 .
+chmod 1777 tmp
 for name in bin lib lib64 sbin; do ln -s usr/$name $name; done
 mount -t overlay -o "lowerdir=$2/usr:/usr" usr usr
 for name in system user system-generators user-generators user-environment-generators; do
@@ -32,8 +34,10 @@ done
 mount --bind ../etc etc
 mount --bind ../var var
 mount --bind ../home root
-mount -t tmpfs run run
-mount -t tmpfs dev dev
+shift 2
+for shared in "$@"; do mkdir -p ".$shared"; mount --rbind -o ro "$shared" ".$shared"; done
+mount -t tmpfs -o mode=755 run run
+mount -t tmpfs -o mode=755 dev dev
 for name in null zero random urandom; do touch dev/$name; mount --bind /dev/$name dev/$name; done
 mount -t proc proc proc
 mount --bind -o ro proc/sys proc/sys
@@ -43,6 +47,7 @@ PATH=$PATH:/usr/sbin pivot_root . old
 umount -l /old
 exec env -i container=test /lib/systemd/systemd --log-target=journal
 """
+_AWAIT_USERS: Final = 'until grep -q . /proc/self/uid_map; do sleep 0.01; done; exec setpriv --pdeathsig KILL "$@"'
 _FILES: Final = {
     "machine-id": "0123456789abcdef0123456789abcdef\n",
     "os-release": "ID=test\n",
@@ -90,16 +95,17 @@ class Systemd(Server):
 
     label = "systemd"
 
-    def __init__(self, folder: Path) -> None:
-        super().__init__(folder)
+    def __init__(self, folder: Path, shared: Sequence[Path] = ()) -> None:
+        super().__init__(folder, *map(str, shared))
         self.bin = folder / "bin"
         self._group = _control_groups() / f"dkronpy-test-{uuid.uuid4().hex}"
         for name in ("root", "bin", "var/log/journal", "home"):
             (folder / name).mkdir(parents=True)
         for name, text in _FILES.items():
             self.write(f"etc/{name}", text)
+        enter = f'nsenter --target "$(cat {folder}/pid)" --all --preserve-credentials'
+        self.write("enter", f'#!/bin/sh\nexec {enter} env -i PATH=/usr/bin:/usr/sbin "$@"\n').chmod(0o755)
         for program in ("systemctl", "journalctl", "rm"):
-            enter = f'nsenter --target "$(cat {folder}/pid)" --all --preserve-credentials'
             self.write(f"bin/{program}", f'#!/bin/sh\nexec {enter} /bin/{program} "$@"\n').chmod(0o755)
 
     def write(self, name: str, text: str) -> Path:
@@ -110,9 +116,24 @@ class Systemd(Server):
 
     def command(self) -> Sequence[str]:
         self._group.mkdir()
-        spaces = "--map-root-user --mount --pid --net --ipc --uts --cgroup --kill-child"
-        line = f'echo $$ >{self._group}/cgroup.procs && exec unshare {spaces} sh -c "$0" sh "$@"'
-        return ["sh", "-c", line, _BOOT, str(self.folder), str((SYSTEM / "systemd").resolve())]
+        return [
+            *("sh", "-c", f'echo $$ >{self._group}/cgroup.procs && exec "$@"', "sh"),
+            *("unshare", "--user", "sh", "-c", _AWAIT_USERS, "sh"),
+            *("unshare", "--mount", "--pid", "--net", "--ipc", "--uts", "--cgroup", "--kill-child"),
+            *("sh", "-c", _BOOT, "sh", str(self.folder), str((SYSTEM / "systemd").resolve())),
+        ]
+
+    def start(self, *, wait: bool = True) -> Self:
+        super().start(wait=False)
+        process, own = Path(f"/proc/{self.pid}"), Path("/proc/self/ns/user").readlink()
+        until(lambda: self._running() and (process / "ns/user").readlink() != own, 60, "it has a namespace of users")
+        if os.geteuid():
+            (process / "setgroups").write_text("deny")
+        for name, first in (("gid_map", os.getegid()), ("uid_map", os.geteuid())):
+            (process / name).write_text(f"0 {first} {1 if os.geteuid() else 65536}")
+        if wait:
+            self.wait_ready()
+        return self
 
     def healthy(self) -> bool:
         first = Path(f"/proc/{self.pid}/task/{self.pid}/children").read_text().strip()
@@ -124,8 +145,8 @@ class Systemd(Server):
         return self.run("systemctl", "is-system-running", check=False) in ("running", "degraded")
 
     def run(self, program: str, *arguments: str, check: bool = True) -> str:
-        """Return the output of `systemctl` or `journalctl`."""
-        done = subprocess.run([self.bin / program, *arguments], capture_output=True, text=True, check=False)
+        """Run a program there as root, and return its output."""
+        done = subprocess.run([self.folder / "enter", program, *arguments], capture_output=True, text=True, check=False)
         assert not (check and done.returncode), done.stderr
         return done.stdout.strip()
 

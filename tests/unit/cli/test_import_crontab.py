@@ -112,7 +112,7 @@ def test_a_dry_run_shows_the_commands_and_the_fires_there(dkron: Dkron, jobs: di
     assert "next fires, in cron: 2026-" in told.out  # the cron here is in Berlin, the server in New York
     assert "T02:30:00-05:00" in told.out
     assert "its lines name users" in told.err
-    assert "jobs run as root, which fails unless the agents of their nodes run as root" in told.err
+    assert "jobs run as root, which fails unless their nodes have job-users.conf, or run as root" in told.err
     assert jobs == {}
 
 

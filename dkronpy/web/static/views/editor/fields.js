@@ -34,7 +34,7 @@ export const SECTIONS = [
     fields: [
       { path: 'executor_config.env', kind: 'environment', when: shell },
       { path: 'executor_config.cwd', label: 'Working directory', kind: 'text', mono: true, when: shell },
-      { path: 'executor_config.su', label: 'User', kind: 'text', when: shell, help: 'user or user:group; the agent must be root.' },
+      { path: 'executor_config.su', label: 'User', kind: 'text', when: shell, help: 'user or user:group; the agent must be allowed to change users.' },
       { path: 'executor_config.mem_limit', label: 'Memory limit', kind: 'text', when: shell, help: 'Such as 512MB. The job is killed if it uses more.' },
       { path: 'executor_config.headers', label: 'Headers', kind: 'text', mono: true, wide: true, when: http, help: 'A JSON list: ["Accept: text/plain"]' },
       { path: 'executor_config.body', label: 'Body', kind: 'lines', when: http },
