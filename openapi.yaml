@@ -398,6 +398,14 @@ paths:
           explode: true
           description: Only nodes on which a job with these tags could run now, as in `tags[role]=web:1`.
           schema: {type: object, additionalProperties: {type: string}}
+        - name: executor
+          in: query
+          description: Leaves out the nodes whose limits forbid jobs with this executor.
+          schema: {type: string}
+        - name: su
+          in: query
+          description: With `executor=shell`, the job's user. The default is the agent's user.
+          schema: {type: string}
       responses:
         "200":
           description: The nodes, by name.
@@ -6802,7 +6810,7 @@ components:
       type: object
       description: A node, with serf's key names and protocol numbers.
       required: [id, Name, Addr, Port, Tags, Status, ProtocolMin, ProtocolMax, ProtocolCur, DelegateMin, DelegateMax, DelegateCur, statusText,
-        drained]
+        drained, limits]
       properties:
         id: {type: string}
         Name: {type: string}
@@ -6828,6 +6836,24 @@ components:
           properties:
             since: {type: string, format: date-time}
             by: {type: string, description: The name of a token; `api` if there are none.}
+          nullable: true
+        limits:
+          type: object
+          description: What its settings let run there; null if it has no limits, or is too old to tell them.
+          required: [users, executors, commands]
+          properties:
+            users:
+              type: array
+              items: {type: string}
+              nullable: true
+              description: '`allow-su`: patterns for the users as which commands may run. Empty: only the agent''s user.'
+            executors:
+              type: array
+              items: {type: string}
+              nullable: true
+              description: '`allow-executors`.'
+            commands: {type: integer, nullable: true, description: 'The number of entries in `allow-commands`. They are not shown, because
+                they may contain passwords.'}
           nullable: true
     MemberCounts:
       type: object
@@ -6947,7 +6973,7 @@ components:
     Node:
       type: object
       description: A node, and the number of its executions.
-      required: [name, address, status, server, leader, version, tags, drained, running, ordered]
+      required: [name, address, status, server, leader, version, tags, drained, limits, running, ordered]
       properties:
         name: {type: string}
         address: {type: string, description: Its gossip address.}
@@ -6967,6 +6993,24 @@ components:
           properties:
             since: {type: string, format: date-time}
             by: {type: string, description: The name of a token; `api` if there are none.}
+          nullable: true
+        limits:
+          type: object
+          description: What a node is reserved for. It gets no other jobs. In each field, null allows everything.
+          required: [users, executors, commands]
+          properties:
+            users:
+              type: array
+              items: {type: string}
+              nullable: true
+              description: '`allow-su`: patterns for the users as which commands may run. Empty: only the agent''s user.'
+            executors:
+              type: array
+              items: {type: string}
+              nullable: true
+              description: '`allow-executors`.'
+            commands: {type: integer, nullable: true, description: 'The number of entries in `allow-commands`. They are not shown, because
+                they may contain passwords.'}
           nullable: true
         running: {type: integer, description: Executions that run on it.}
         ordered: {type: integer, description: Executions that were ordered and have not started.}
@@ -6989,7 +7033,7 @@ components:
     NodeWithJobs:
       type: object
       description: A node, and the jobs that can run on it.
-      required: [name, address, status, server, leader, version, tags, drained, running, ordered, jobs, jobs_total]
+      required: [name, address, status, server, leader, version, tags, drained, limits, running, ordered, jobs, jobs_total]
       properties:
         name: {type: string}
         address: {type: string, description: Its gossip address.}
@@ -7009,6 +7053,24 @@ components:
           properties:
             since: {type: string, format: date-time}
             by: {type: string, description: The name of a token; `api` if there are none.}
+          nullable: true
+        limits:
+          type: object
+          description: What a node is reserved for. It gets no other jobs. In each field, null allows everything.
+          required: [users, executors, commands]
+          properties:
+            users:
+              type: array
+              items: {type: string}
+              nullable: true
+              description: '`allow-su`: patterns for the users as which commands may run. Empty: only the agent''s user.'
+            executors:
+              type: array
+              items: {type: string}
+              nullable: true
+              description: '`allow-executors`.'
+            commands: {type: integer, nullable: true, description: 'The number of entries in `allow-commands`. They are not shown, because
+                they may contain passwords.'}
           nullable: true
         running: {type: integer, description: Executions that run on it.}
         ordered: {type: integer, description: Executions that were ordered and have not started.}

@@ -19,6 +19,7 @@ from dkronpy.agent import leaving
 from dkronpy.agent.checkup import Checkup
 from dkronpy.agent.executors import Executors
 from dkronpy.agent.heritage import check_working_directory, reset_signals
+from dkronpy.agent.limits import limits_of
 from dkronpy.agent.listening import Certificates, listen
 from dkronpy.agent.loop import AgentLoop
 from dkronpy.agent.server import Server
@@ -50,9 +51,9 @@ from dkronpy.gossip.gossip import Gossip, GossipSettings
 from dkronpy.gossip.profile import PROFILES
 from dkronpy.metrics import Metrics, statsd
 from dkronpy.metrics.gauges import DiskGauges
+from dkronpy.model.limits import NO_LIMITS, Limits
 from dkronpy.model.member import Member, Peer
 from dkronpy.node import leader_session
-from dkronpy.node.limits import Limits, refused_executor
 from dkronpy.node.node import Node
 from dkronpy.replication.files import Membership, ReplicationError
 from dkronpy.replication.rules import Standing
@@ -125,15 +126,17 @@ class Agent:
         for gauge in (DiskGauges(settings.data_dir), *self._certificates.gauges()):
             self._metrics.registry.register(gauge)
         self._changed = asyncio.Event()
+        self._limits = NO_LIMITS
+        """What may run here, from `start` on."""
         self._node = Node(
             settings.node_name,
             settings.data_dir / "spool",
             now=time.time_ns,
             monotonic=time.monotonic_ns,
             trigger_dir=settings.trigger_dir.absolute(),
-            limits=self._limits,
+            limits=lambda: self._limits,
         )
-        self._executors = Executors(lambda name: not refused_executor(name, self._limits()), self._new_executors)
+        self._executors = Executors(lambda name: not self._limits.executor_refusal(name), self._new_executors)
         self._gossip = Gossip(
             GossipSettings(
                 name=settings.node_name,
@@ -172,7 +175,8 @@ class Agent:
 
     def members(self) -> Sequence[Member]:
         """Return every known member, including those that are not dkronpy nodes."""
-        return self._gossip.members()
+        members = self._gossip.members()
+        return members if self._server is None else self._server.limited(members)
 
     def _nodes(self) -> Sequence[Member]:
         """Return the members that run jobs. A plain serf member does not."""
@@ -218,10 +222,6 @@ class Agent:
         async with open_session() as session:
             await leaving.ask(Dialer(session, self._certificates.rpc), self.settings.node_name, self._gossip.keys, node)
 
-    def _limits(self) -> Limits:
-        """Return what may run here."""
-        return Limits(self.settings.allow_su, self.settings.allow_executors, self.settings.allow_commands)
-
     def stopping(self) -> bool:
         return self._stop.is_set()
 
@@ -250,6 +250,7 @@ class Agent:
         for host, port, what in ports:
             check_port(host, port, what)
         dialer = Dialer(await stack.enter_async_context(open_session()), self._certificates.rpc)
+        self._limits = await limits_of(settings)
         await self._executors.look_at_start()
         self._node.describe(self._executors.of_packages)
         try:
@@ -446,12 +447,13 @@ class Agent:
             await self._to_reload.wait()
             self._to_reload.clear()
             try:
-                self._apply(await files.run(self._reload))
+                new = await files.run(self._reload)
+                self._apply(new, await limits_of(new.settings))
             except ConfigError as error:
                 log.error("the new configuration is invalid, the old one stays in use: %s", error)
                 self._checkup.invalid_settings = [str(error)]
 
-    def _apply(self, new: Loaded) -> None:
+    def _apply(self, new: Loaded, limits: Limits) -> None:
         """Apply the settings that can change at run time, and log those that can't."""
         self._checkup.invalid_settings = []
         reloadable, restart = changes(self.settings, new.settings)
@@ -459,6 +461,9 @@ class Agent:
             log.warning("these settings take effect at the next start: %s", ", ".join(sorted(restart)))
         self.settings = reloaded(self.settings, new.settings)
         logs.set_level(self.settings.log_level)
+        if limits != self._limits:
+            self._limits = limits
+            self._node.detach(self._node.session)  # the leader learns them when the next session begins
         self._announce()
         self._executors.look_again()
         if self._server is not None and self._server.job_directory is not None:

@@ -22,11 +22,12 @@ from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.writing import JobError
 from dkronpy.config import Settings
 from dkronpy.model.drill import LEDGER, PROBE, PROBE_CONFIG, SETTLING, Condition, DrillFault, Strike, strike_of
+from dkronpy.model.limits import Limits
 from dkronpy.model.member import Member
 from dkronpy.model.order import Order
 from dkronpy.model.times import parse_rfc3339
 from dkronpy.model.units import SECOND
-from dkronpy.node.limits import Limits, refusal
+from dkronpy.node.limits import refusal
 from dkronpy.rpc.channel import MAX_FRAME, ChannelError, Keys, answer, converse
 from dkronpy.rpc.dialer import Dialer, answered_within
 from dkronpy.rpc.tls import Handler, websocket_handler

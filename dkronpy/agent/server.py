@@ -44,7 +44,7 @@ from dkronpy.leader.upkeep import AuditKeeper, index_outputs, output_limit, prun
 from dkronpy.metrics import Metrics
 from dkronpy.metrics.gauges import ClusterGauges, JobDirectoryGauges
 from dkronpy.model.job import JobState
-from dkronpy.model.member import Member
+from dkronpy.model.member import Member, with_limits
 from dkronpy.model.processors import is_known
 from dkronpy.model.records import Epoch, SourceState
 from dkronpy.node.node import Node
@@ -126,7 +126,7 @@ class Server:
         self._zone = ZoneKeeper(at_start.node_name, self.mirror, catalog.zones, members)
         copier = Copier(self._store, self.mirror, self._cluster_time, sealing, self._copy_counters)
         try:
-            self._liaison = Liaison(at_start, catalog, copier, self._members, self.leading)
+            self._liaison = Liaison(at_start, catalog, copier, lambda: self.limited(self._members()), self.leading)
         except ValueError as error:
             raise StartError(f"standby-of: {error}") from error
         gatherer = Gatherer(
@@ -298,6 +298,10 @@ class Server:
 
     # ---- the cluster, for the API
 
+    def limited(self, members: Sequence[Member]) -> Sequence[Member]:
+        """Return the members with the limits that they have told the leader."""
+        return with_limits(members, self.mirror.node_limits)
+
     def leader(self) -> str | None:
         """Return the name of the leader, as far as this server knows."""
         return self._settings().node_name if self.leading() else self.candidacy.other_leader()
@@ -358,7 +362,7 @@ class Server:
             mirror=self.mirror,
             history=self._history,
             metrics=self._metrics,
-            nodes=self._known,
+            nodes=lambda: self.limited(self._known()),
             offsets=self._node_offsets,
             leader=self.leader,
             leading=self.leading,

@@ -19,6 +19,7 @@ from dkronpy.api.answers import FieldError, encode, problem
 from dkronpy.api.context import Context
 from dkronpy.api.definitions import MAX_BODY, MAX_ERRORS, batches, checked_job, name_in, warnings_of
 from dkronpy.api.job_json import unhurried
+from dkronpy.api.placement import refusal_warnings
 from dkronpy.api.requests import decode, read_body
 from dkronpy.api.schedules import FireShape, next_fires
 from dkronpy.api.secrets import check_covered
@@ -210,6 +211,7 @@ async def checked_jobs(
     `calendars`, `channels` and `secrets`; None stands for any. Raises SpecError."""
     now, members = context.services.now(), context.services.cluster.members
     check = partial(checked_job, now=now, calendars=calendars, channels=channels, secrets=secrets, members=members)
+    refused = refusal_warnings(context.services)
     checked: dict[str, RequestedJob] = {}
     places: dict[str, int] = {}
     errors: list[tuple[str, str]] = []
@@ -222,7 +224,7 @@ async def checked_jobs(
         stored = visibility.jobs.get(name)
         try:
             job, warnings = _checked(data, stored, check)
-            checked[name] = RequestedJob(job, stored, warnings)
+            checked[name] = RequestedJob(job, stored, [*warnings, *(FieldError(*each) for each in refused(job))])
         except SpecError as error:
             errors += [(f"jobs.{index}.{field}".rstrip("."), message) for field, message in error.errors]
         if len(errors) >= MAX_ERRORS:

@@ -14,13 +14,14 @@ from dkronpy.api.context import Context
 from dkronpy.api.explain_records import Moment, Moments, by_run, due_time
 from dkronpy.api.explain_words import Told, Verdict, no_fire, no_job, of_run, paused, person, standing, tags_of
 from dkronpy.api.graph import counting
+from dkronpy.api.placement import candidates_of
 from dkronpy.api.requests import integer, switch, time
 from dkronpy.api.shapes import ExecutionRecord, Timestamp, execution_shape, time_or_null, without_output
 from dkronpy.catalog.job_names import state_of
 from dkronpy.history.contract import Query
 from dkronpy.model.access import Need
 from dkronpy.model.execution import Execution, Reason, State, Trigger
-from dkronpy.model.explanation import NO_NODE, advice
+from dkronpy.model.explanation import NO_NODE, advice, as_error
 from dkronpy.model.job import CatchupPolicy, Concurrency, Edit, Job
 from dkronpy.model.records import Pause
 from dkronpy.model.times import rfc3339
@@ -28,9 +29,9 @@ from dkronpy.model.units import MINUTE, SECOND, format_duration
 from dkronpy.notify.message import Clock, clock_in
 from dkronpy.planning.backlog import is_decided
 from dkronpy.planning.fires import last_fire, next_fire, readable_schedule
-from dkronpy.planning.missing_nodes import last_node, listed, unable
+from dkronpy.planning.missing_nodes import lacking, last_node, listed
 from dkronpy.planning.run import Run
-from dkronpy.planning.targeting import Candidates
+from dkronpy.planning.targeting import MatchingNodes
 from dkronpy.schedule import ScheduleError
 from dkronpy.schedule.zones import zone
 
@@ -222,8 +223,7 @@ class ExplainRoutes:
             )
         mirror = self._mirror
         state = state_of(mirror, job.name)
-        members = self._services.cluster.members()
-        candidates = Candidates(members, mirror.drains, [member.name for member in members if member.alive])
+        candidates = candidates_of(self._services)
         fit = candidates.of(job)
         if self._pause is not None and self._pause.holds:
             more = "Resume scheduling before that time to let it run."
@@ -237,16 +237,15 @@ class ExplainRoutes:
         if job.external:
             return Told(Verdict.WILL_RUN, f"its host will run it, and has {format_duration(job.grace)} to report that")
         if not fit.in_session:
-            return _without_node(job, fit.away or last_node(state, candidates))
+            return _without_node(job, fit, fit.away or last_node(state, candidates))
         words = f"it will run on {_some(job, fit.in_session)}"
         if self._services.cluster.leader() is None:
             words += ", once a server leads the cluster"
         in_flight = any(not run.value.state.final for run in mirror.executions.get(job.name, {}).values())
+        more = [_left_out(fit)] if fit.refusing else []
         if in_flight and job.concurrency is not Concurrency.ALLOW:
-            return Told(
-                Verdict.WILL_RUN, words, f"If the current run is still running then, {_OVERLAPS[job.concurrency]}."
-            )
-        return Told(Verdict.WILL_RUN, words)
+            more.append(f"If the current run is still running then, {_OVERLAPS[job.concurrency]}.")
+        return Told(Verdict.WILL_RUN, words, " ".join(more))
 
     def _otherwise(self, shadow: Job, fire: int, show: Clock) -> str:
         """Say what would become of a future fire if the job were no shadow."""
@@ -285,15 +284,22 @@ def _state(run: Sequence[Execution]) -> State:
     return next((one for one in last if one.state.final and not one.success), last[0]).state
 
 
-def _without_node(job: Job, away: Sequence[str]) -> Told:
+def _left_out(fit: MatchingNodes) -> str:
+    """Say why some nodes get no runs of a job. They may belong to other teams, so they are only counted."""
+    count, reasons = len(fit.refusing), dict.fromkeys(reason for _, reason in fit.refusing)
+    nodes = "Another node is" if count == 1 else f"{count} other nodes are"
+    return f"{nodes} reserved for other jobs: {'; '.join(reasons)}."
+
+
+def _without_node(job: Job, fit: MatchingNodes, away: Sequence[str]) -> Told:
     """Describe what happens to a fire without a node. `away` names the nodes that have the tags but are away."""
     if away:
         why, more = f"{listed(away, 'is', 'are')} away", f"Start {'it' if len(away) == 1 else 'one of them'} again."
     else:
-        lacking = f"has the job's tags ({tags_of(job)})" if job.tags else "can run it"
-        why, more = f"{NO_NODE} {lacking}", "Start a node with these tags, or change the tags."
-        if missing := unable(job):
-            why, more = missing, advice(Reason.NO_TARGET)
+        wanted = f"has the job's tags ({tags_of(job)})" if job.tags else "can run it"
+        why, more = f"{NO_NODE} {wanted}", "Start a node with these tags, or change the tags."
+        if (obstacle := lacking(job, fit.refusing)) is not None:
+            why, more = as_error(obstacle), advice(Reason.NO_TARGET)
     if job.wait_for_target or (away and job.catchup.policy is not CatchupPolicy.NONE):
         more += f" The run will wait up to {format_duration(job.wait_for_target or job.catchup.window)} for one."
     return Told(Verdict.WILL_NOT_RUN, f"it will not run, because {why}", more)

@@ -18,6 +18,7 @@ from dkronpy.api.definitions import checked_job, merged, name_in, names_shadow, 
 from dkronpy.api.folders import folders_by, selected
 from dkronpy.api.idempotency import gone, once
 from dkronpy.api.job_json import NEVER, unhurried
+from dkronpy.api.placement import refusal_warnings
 from dkronpy.api.requests import (
     as_object,
     decode_as_go,
@@ -257,7 +258,7 @@ class JobRoutes:
         body = self._context.job_body(request, stored)
         if written.group is not None:
             body = _with_run(body, written.group)
-        body = _with_warnings(body, warnings)
+        body = _with_warnings(body, [*warnings, *refusal_warnings(self._context.services)(stored.value)])
         headers = {"Location": f"/v1/jobs/{quote(stored.value.name)}", "ETag": etag(stored.revision)}
         return answer_bytes(request, body, status=status, headers=headers)
 

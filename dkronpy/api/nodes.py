@@ -15,7 +15,15 @@ from dkronpy.api.answers import Problem, answer
 from dkronpy.api.context import Context
 from dkronpy.api.job_json import unhurried
 from dkronpy.api.requests import integer, tags
-from dkronpy.api.shapes import DrainShape, StatusText, Timestamp, drain_shape, time_or_null
+from dkronpy.api.shapes import (
+    DrainShape,
+    NodeLimitsShape,
+    StatusText,
+    Timestamp,
+    drain_shape,
+    limits_shape,
+    time_or_null,
+)
 from dkronpy.config.keys import suggestion
 from dkronpy.model.access import Need
 from dkronpy.model.execution import State
@@ -43,6 +51,7 @@ class NodeShape(msgspec.Struct, frozen=True, gc=False):
     version: str
     tags: dict[str, str]
     drained: DrainShape | None
+    limits: NodeLimitsShape | None
     running: int
     """Executions that run on it."""
     ordered: int
@@ -71,11 +80,14 @@ class NodeRoutes:
     @needs(Need.SIGN_IN)
     async def all(self, request: web.Request) -> web.Response:
         """Return all nodes, sorted by name. With `?tags[role]=web`, return only those that a job with these tags could
-        use now."""
+        use now. With `executor` and `su`, leave out those whose limits forbid such a job."""
         members = sorted(self._context.surroundings(request).members, key=lambda member: member.name)
         if wanted := tags(request):
             picked = set(matching(wanted, self._open(members)))
             members = [member for member in members if member.name in picked]
+        if executor := request.query.get("executor"):
+            config = {"su": request.query.get("su", "")}
+            members = [member for member in members if not member.refusal(executor, config)]
         return answer(request, self._shapes(members, self._context.visibility(request)))
 
     @needs(Need.SIGN_IN)
@@ -116,6 +128,7 @@ class NodeRoutes:
                 version=member.tags.get("version", ""),
                 tags=member.tags,
                 drained=drain_shape(self._mirror.drains.get(member.name)),
+                limits=limits_shape(member.limits),
                 running=running[member.name],
                 ordered=ordered[member.name],
             )

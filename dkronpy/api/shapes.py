@@ -19,6 +19,7 @@ from dkronpy.model.checks import CheckStatus
 from dkronpy.model.document import written_fields
 from dkronpy.model.execution import Execution, Origin, ParentRun, Reason, State, Trigger
 from dkronpy.model.job import Job, JobState, JobStatus
+from dkronpy.model.limits import Limits
 from dkronpy.model.member import Member, MemberStatus
 from dkronpy.model.notification import Problem
 from dkronpy.model.records import Drain, Pause
@@ -387,6 +388,25 @@ class MemberShape(msgspec.Struct, frozen=True, gc=False):
     statusText: StatusText
     drained: DrainShape | None
     """When and by whom it was drained; null if it is not drained."""
+    limits: NodeLimitsShape | None
+    """What its settings let run there; null if it has no limits, or is too old to tell them."""
+
+
+class NodeLimitsShape(msgspec.Struct, frozen=True, gc=False):
+    """What a node is reserved for. It gets no other jobs. In each field, null allows everything."""
+
+    users: tuple[str, ...] | None
+    """`allow-su`: patterns for the users as which commands may run. Empty: only the agent's user."""
+    executors: tuple[str, ...] | None
+    """`allow-executors`."""
+    commands: int | None
+    """The number of entries in `allow-commands`. They are not shown, because they may contain passwords."""
+
+
+def limits_shape(limits: Limits | None) -> NodeLimitsShape | None:
+    if limits is None:
+        return None
+    return NodeLimitsShape(limits.users, limits.executors, None if limits.commands is None else len(limits.commands))
 
 
 class DrainShape(msgspec.Struct, frozen=True, gc=False):
@@ -417,6 +437,7 @@ def member_shape(member: Member, drain: Versioned[Drain] | None) -> MemberShape:
         DelegateCur=4,
         statusText=member.status.name.lower(),
         drained=drain_shape(drain),
+        limits=limits_shape(member.limits),
     )
 
 

@@ -16,6 +16,7 @@ from dkronpy.api.answers import answer, invalid, no_job
 from dkronpy.api.context import Context
 from dkronpy.api.definitions import timing
 from dkronpy.api.folders import selected
+from dkronpy.api.placement import candidates_of
 from dkronpy.api.requests import integer, json_object, time
 from dkronpy.api.schedules import description
 from dkronpy.api.shapes import seconds_or_null, time_or_null
@@ -41,7 +42,6 @@ from dkronpy.model.times import rfc3339
 from dkronpy.model.units import DAY, MINUTE
 from dkronpy.model.unknown_fields import unknown_fields
 from dkronpy.planning.fires import readable_schedule
-from dkronpy.planning.targeting import Candidates
 from dkronpy.planning.timeline.bars import bars, joined
 from dkronpy.planning.timeline.overlaps import coming_overlaps, crowds
 from dkronpy.planning.timeline.rescheduling import rescheduled
@@ -151,12 +151,12 @@ class TimelineRoutes:
         return answer(request, shape)
 
     def _outlook(self, request: web.Request) -> Outlook:
-        mirror, members = self._mirror, self._services.cluster.members()
+        mirror = self._mirror
         return Outlook(
             jobs={name: stored.value for name, stored in self._context.visibility(request).jobs.items()},
             state=lambda name: state_of(mirror, name),
             exclusions=self._context.exclusions,
-            candidates=Candidates(members, mirror.drains, [member.name for member in members if member.alive]),
+            candidates=candidates_of(self._services),
             places={name: stored.value.max for name, stored in mirror.concurrency_groups.items()},
             now=self._services.now(),
         )

@@ -18,6 +18,7 @@ from dkronpy.model.credentials import Link, LinkSecret, PersonRecord, SecretReco
 from dkronpy.model.execution import execution_id, parse_execution_id
 from dkronpy.model.external_runs import HostReport, PingKey
 from dkronpy.model.job import Edit, Job, JobState
+from dkronpy.model.limits import Limits
 from dkronpy.model.moving import Move
 from dkronpy.model.notification import Alarm, Notification
 from dkronpy.model.options import Description
@@ -209,6 +210,7 @@ class Keys:
         self.view = Quoted(root, "views", ViewRecord)
         self.alarm = Quoted(root, "alarms", Alarm)
         self.absences = Quoted(root, "absences", Absences)
+        self.node_limits = Quoted(root, "limits", Limits)
         self.growth = Single(root, "growth", Growth)
         self.takeover = Single(root, "takeover", Takeover)
         self.audit_entry = Named(root, "activity", AuditEntry)

@@ -17,6 +17,7 @@ from dkronpy.model.cluster_zone import ClusterZone
 from dkronpy.model.credentials import Link, LinkSecret
 from dkronpy.model.execution import Execution, execution_id
 from dkronpy.model.job import Job
+from dkronpy.model.limits import Limits
 from dkronpy.model.notification import Alarm
 from dkronpy.model.order import Key
 from dkronpy.model.records import ClusterSettings, Cursor, Epoch, Pause, RunRecord
@@ -165,6 +166,11 @@ class Mirror:
     def get(self, kind: RecordKind[Id, Record], id: Id) -> Versioned[Record] | None:
         """Return a record of any kind that is mirrored."""
         return self._tables[kind.name].get(id)
+
+    @property
+    def node_limits(self) -> dict[str, Limits]:
+        """The limits of the nodes that have some, by name."""
+        return {node: record.value for node, record in self.table(self.keys.node_limits).items()}
 
     @property
     def cursor(self) -> Versioned[Cursor] | None:

@@ -13,6 +13,7 @@ from dkronpy.cli.members import (
     add_rpc_addr,
     client_of,
     is_server,
+    limits_of,
     listening_at,
     named,
     remove_node,
@@ -186,6 +187,7 @@ def list_members(context: Context, _arguments: Namespace) -> Exit:
             Column("ROLE", role, rank=1),
             Column("VERSION", lambda member: member["Tags"].get("dkron_version", ""), rank=4),
             Column("TAGS", lambda member: pairs(_users_tags(member)), rank=3),
+            Column("LIMITS", limits_of, rank=5, least=30),
         ),
         ("Name", "Addr", "Port", "statusText", "Tags"),
     )

@@ -27,6 +27,18 @@ def is_server(member: Member) -> bool:
     return member["Tags"].get("dkron_server") == "true"
 
 
+def limits_of(member: Member) -> str:
+    """Return what a node is reserved for, in the words of its settings; "" if it has no limits."""
+    limits = member.get("limits")
+    if not limits:
+        return ""
+    lists = {"allow-su": limits["users"], "allow-executors": limits["executors"]}
+    words = [f"{setting}: {', '.join(names) or 'none'}" for setting, names in lists.items() if names is not None]
+    if (commands := limits["commands"]) is not None:
+        words.append(f"allow-commands: {commands or 'none'}")
+    return "; ".join(words)
+
+
 def named(members: Sequence[Member], name: str) -> Member:
     """Return the member with this name. Raises CommandError."""
     for member in members:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from dkronpy.cli.context import Exit
+from dkronpy.cli.members import limits_of
 from dkronpy.cli.node_impact import described, impact_notes
 from dkronpy.cli.output import Column, Listing, state_style
 from dkronpy.cli.parser import add_command, add_group
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
 
 def add_commands(commands: Subcommands) -> None:
     group = add_group(commands, "node", "take nodes out of service, and put them back")
-    add_command(group, "list", list_nodes, "list nodes, and which are drained")
+    add_command(group, "list", list_nodes, "list nodes, and which are drained or reserved")
     drain = add_command(
         group,
         "drain",
@@ -52,6 +53,7 @@ def list_nodes(context: Context, _arguments: Namespace) -> Exit:
             Column("STATUS", lambda member: member["statusText"], style=state_style),
             Column("DRAINED SINCE", since),
             Column("BY", lambda member: drained(member, "by")),
+            Column("LIMITS", limits_of, rank=1, least=30),
         ),
         ("Name", "statusText", "drained"),
     )

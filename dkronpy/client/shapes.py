@@ -844,6 +844,8 @@ class Member(TypedDict):
     """Values: `none`, `alive`, `leaving`, `left`, `failed`."""
     drained: dict[str, str] | None
     """When and by whom it was drained; null if it is not drained."""
+    limits: dict[str, Any] | None
+    """What its settings let run there; null if it has no limits, or is too old to tell them."""
 
 
 class Move(TypedDict):

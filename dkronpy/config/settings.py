@@ -28,11 +28,11 @@ from dkronpy.config.keys import (
 from dkronpy.config.sections import NotificationSettings, SignInSettings
 from dkronpy.config.tokens import Token
 from dkronpy.discovery.providers import Lookup
+from dkronpy.model.limits import parse_command
 from dkronpy.model.retention import NO_LIMIT
 from dkronpy.model.units import format_duration, parse_duration, parse_size
 from dkronpy.net.hosts import join_host_port
 from dkronpy.net.sockets import ALL_IPV4, EVERYWHERE
-from dkronpy.node.limits import parse as parse_command
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

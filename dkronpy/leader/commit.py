@@ -167,6 +167,8 @@ def operations_of(step: Step, keys: Keys) -> list[Operation]:
         change(keys.notification(id), notification)
     for node, absences in step.absences.items():
         change(keys.absences(node), absences)
+    for node, limits in step.node_limits.items():
+        change(keys.node_limits(node), limits)
     if step.cursor is not None:
         change(keys.cursor(), step.cursor)
     return operations

@@ -111,8 +111,8 @@ class Reason(StrEnum):
     EXCLUDED = "excluded"
     """A calendar or a blackout excludes that time."""
     NO_TARGET = "no_target"
-    """No live node has the job's tags and can run its executor. `error` names the nodes that were away, or the
-    executor."""
+    """No live node has the job's tags, can run its executor and allows it. `error` names the nodes that were away, the
+    executor, or the nodes whose limits forbid the job."""
     OUTSIDE_WINDOW = "outside_window"
     """The fire was decided later than the catch-up window allows."""
     SUPERSEDED = "superseded"
@@ -163,6 +163,8 @@ class Obstacle(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The job's executor, which no node can run."""
     tagged: bool = False
     """With `executor`: whether only nodes with the job's tags count."""
+    refusals: str = ""
+    """With `executor`: the nodes whose limits forbid the job, and why, in words."""
     nodes: tuple[str, ...] = ()
     """The nodes on which a shadow would have run."""
     otherwise: str = ""

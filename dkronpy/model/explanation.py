@@ -71,7 +71,8 @@ def as_error(obstacle: Obstacle) -> str:
     if obstacle.full_groups:
         return f"no free place in {', '.join(obstacle.full_groups)}"
     if obstacle.executor:
-        return f"{NO_NODE} {'with its tags ' if obstacle.tagged else ''}can run {obstacle.executor}"
+        what = f"it: {obstacle.refusals}" if obstacle.refusals else obstacle.executor
+        return f"{NO_NODE} {'with its tags ' if obstacle.tagged else ''}can run {what}"
     return f"{excluder(obstacle.calendar)} excludes it"
 
 

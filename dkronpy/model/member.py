@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from enum import IntEnum, StrEnum
 from typing import Final
 
 import msgspec
 
 from dkronpy.model.executors import BUILT_IN
+from dkronpy.model.limits import Limits
 
 # ---- Members of the cluster.
 
@@ -41,6 +42,8 @@ class Member(msgspec.Struct, frozen=True, gc=False):
     delegate_min: int = 2
     delegate_max: int = 5
     delegate_cur: int = 4
+    limits: Limits | None = None
+    """What the node lets run, if it has limits. Gossip doesn't know them: `with_limits` adds them."""
 
     @property
     def alive(self) -> bool:
@@ -57,7 +60,13 @@ class Member(msgspec.Struct, frozen=True, gc=False):
 
     def can_run(self, executor: str) -> bool:
         """Whether the node can run jobs with this executor now."""
+        if self.limits is not None and self.limits.executor_refusal(executor):
+            return False
         return executor in BUILT_IN or executor in self.executors
+
+    def refusal(self, executor: str, config: Mapping[str, str]) -> str:
+        """Return why the node's limits forbid a job with this executor and these options; "" if they don't."""
+        return "" if self.limits is None else self.limits.refusal(executor, config)
 
     def has_lost(self, executor: str) -> bool:
         """Whether the node could run jobs with this executor until lately."""
@@ -71,6 +80,13 @@ class Member(msgspec.Struct, frozen=True, gc=False):
     def with_status(self, status: MemberStatus) -> Member:
         """Return the member with another status."""
         return msgspec.structs.replace(self, status=status)
+
+
+def with_limits(members: Sequence[Member], limits: Mapping[str, Limits]) -> Sequence[Member]:
+    """Return the members with their limits, which are given by name."""
+    if not limits:
+        return members
+    return [msgspec.structs.replace(one, limits=limits[one.name]) if one.name in limits else one for one in members]
 
 
 class PeerState(StrEnum):

@@ -9,6 +9,7 @@ import msgspec
 
 from dkronpy.model.environment import options_with_secrets, secrets_in
 from dkronpy.model.execution import State, Usage
+from dkronpy.model.limits import NO_LIMITS, Limits
 from dkronpy.model.options import Description
 from dkronpy.model.units import SECOND
 
@@ -189,6 +190,8 @@ class Inventory(msgspec.Struct, frozen=True, tag="inventory", array_like=True):
     """Why the node has no runner; empty if it has one. It starts nothing in this session, and ends it once it has."""
     knows_later_options: bool = False
     """Whether its executors know the options of `later_option`. Up to 0.2.0 they don't."""
+    limits: Limits = NO_LIMITS
+    """What the node lets run. It ends the session when that changes. Up to 0.2.0, nodes don't tell."""
 
 
 class Rejected(msgspec.Struct, frozen=True, tag="refused", array_like=True):

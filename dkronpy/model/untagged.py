@@ -42,15 +42,24 @@ def is_alone(nodes: Iterable[Member]) -> bool:
 def multiplied(jobs: Sequence[Job], nodes: Sequence[Member]) -> list[str]:
     """Return the sorted names of those jobs without tags that now run more than once."""
     executors = {job.executor for job in jobs}
-    several = {name for name in executors if sum(node.alive and node.can_run(name) for node in nodes) > 1}
-    return sorted(job.name for job in jobs if job.executor in several and not (job.disabled or job.shadow))
+    free = {name: sum(n.alive and n.limits is None and n.can_run(name) for n in nodes) for name in executors}
+    limited = [node for node in nodes if node.limits is not None]
+    running = (job for job in jobs if not (job.disabled or job.shadow))
+    return sorted(job.name for job in running if free[job.executor] + len(_able(job, limited)) > 1)
+
+
+def _able(job: Job, nodes: Iterable[Member]) -> list[Member]:
+    executor, config = job.executor, job.executor_config
+    return [node for node in nodes if node.alive and node.can_run(executor) and not node.refusal(executor, config)]
 
 
 def obstacle(job: Job, nodes: Sequence[Member]) -> str:
     """Return why the job can't get the tags `ANY_SERVER`, and what to do instead; "" if it can."""
     if directory := job.source or job.removed_from:
         return f'it comes from the directory {directory}: write dkron: {{tags: {{dkron_server: "true:1"}}}} there'
-    able = [node for node in nodes if node.alive and node.can_run(job.executor)]
+    able = _able(job, nodes)
     if able and not any(node.tags.get("dkron_server") == "true" for node in able):
-        return f"no server has its executor {job.executor}: choose its tags with dkron job edit {job.name}"
+        has_it = any(node.tags.get("dkron_server") == "true" and node.can_run(job.executor) for node in nodes)
+        lacks = "allows it" if has_it else f"has its executor {job.executor}"
+        return f"no server {lacks}: choose its tags with dkron job edit {job.name}"
     return ""

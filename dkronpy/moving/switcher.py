@@ -13,7 +13,7 @@ from dkronpy.catalog.mirror import Change
 from dkronpy.catalog.moves import moving_jobs, roots_of
 from dkronpy.catalog.writing import JobError
 from dkronpy.model.job import Job
-from dkronpy.model.member import Member
+from dkronpy.model.member import Member, with_limits
 from dkronpy.model.moving import Errand, Move, Question, Subject, Switched
 from dkronpy.moving.asking import Ask, nodes_to_ask
 from dkronpy.planning import switching
@@ -94,7 +94,7 @@ class Switcher:
         mirror, members = self._mirror, self._members()
         nodes = nodes_to_ask(job, move.counterpart, members)
         paused = mirror.pause is not None and mirror.pause.value.holds
-        usable = [member for member in members if member.name not in mirror.drains]
+        usable = [member for member in with_limits(members, mirror.node_limits) if member.name not in mirror.drains]
         if refused := switching.refusal(job, usable, paused=paused):
             await _logged(self._moves.call_off(job, refused))
         elif job.disabled and not job.shadow:  # it stays stopped there

@@ -11,8 +11,9 @@ from collections.abc import Callable
 from contextlib import nullcontext
 from typing import Final
 
+from dkronpy.model.limits import Limits
 from dkronpy.model.order import ANSWERING, AnswerPart, NoAnswer, QuestionPart, pieces
-from dkronpy.node.limits import Limits, refused_questions
+from dkronpy.node.limits import refused_questions
 from dkronpy.runner.child import run_child
 
 log = logging.getLogger(__name__)

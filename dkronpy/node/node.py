@@ -23,6 +23,7 @@ from dkronpy.model.common_cause import common_cause
 from dkronpy.model.execution import State
 from dkronpy.model.executors import parse
 from dkronpy.model.http import HttpConfig
+from dkronpy.model.limits import NO_LIMITS, Limits
 from dkronpy.model.options import ConfigError, Description
 from dkronpy.model.order import (
     START_LEASE,
@@ -48,7 +49,7 @@ from dkronpy.model.order import (
 )
 from dkronpy.node.answering import Answering
 from dkronpy.node.execution_report import ExecutionReport, without_tail
-from dkronpy.node.limits import Limits, verdict
+from dkronpy.node.limits import verdict
 from dkronpy.node.runner_client import RunnerClient
 from dkronpy.runner.protocol import KNOWN, UNWRITABLE, RunnerError
 from dkronpy.runner.spool import note_line, replace_file
@@ -301,6 +302,7 @@ class Node:
                 takes_questions=True,
                 fault=self._no_runner,
                 knows_later_options=True,
+                limits=self._limits().announced(),
             )
         )
         for key, execution in list(self._executions.items()):
@@ -373,7 +375,7 @@ class Node:
 
     def _admit(self, order: Order) -> None:
         """Queue an order once the limits allow it. No other order waits for that."""
-        if (limits := self._limits()) == Limits():
+        if (limits := self._limits()) == NO_LIMITS:
             self._orders.put_nowait(order)
         elif order.key not in self._checks:
             self._checks[order.key] = asyncio.create_task(self._check(order, limits), name="the check of an order")

@@ -20,7 +20,8 @@ from dkronpy.model.execution import Execution, State
 from dkronpy.model.external_runs import HostReport
 from dkronpy.model.figures import MAX_RECENT
 from dkronpy.model.job import Edit, Job, JobState
-from dkronpy.model.member import Member
+from dkronpy.model.limits import Limits
+from dkronpy.model.member import Member, with_limits
 from dkronpy.model.notification import Alarm, Notification
 from dkronpy.model.order import Inventory, Key, Started
 from dkronpy.model.records import Backfill, Cursor, ImportedRuns, Pause, TriggerRecord
@@ -30,6 +31,7 @@ from dkronpy.model.units import SECOND
 from dkronpy.planning.counters import Folded
 from dkronpy.planning.definitions import Definitions
 from dkronpy.planning.exclusions import Exclusions
+from dkronpy.planning.node_limits import NodeLimits
 from dkronpy.planning.oncall.agenda import Agenda
 from dkronpy.planning.oncall.outbox import Outbox
 from dkronpy.planning.run import Run, RunQueue
@@ -79,6 +81,7 @@ class Snapshot(msgspec.Struct, frozen=True):
     alarms: Mapping[str, Alarm] = {}
     silences: Mapping[str, Silence] = {}
     absences: Mapping[str, Absences] = {}
+    node_limits: Mapping[str, Limits] = {}
     reports_sent: frozenset[Key] = frozenset()
     """Executions whose reports were delivered or given up."""
 
@@ -113,6 +116,7 @@ class Board(Definitions):
         """Nodes that tags no longer pick."""
         self.spools: Mapping[str, str] = {}
         """The spool of each node in session. Gossip takes a while to notice that a node is dead."""
+        self.node_limits = NodeLimits(snapshot.node_limits, now)
         self.candidates = Candidates()
         """The nodes that tags pick from in the current plan."""
         self.start_failures = StartFailures()
@@ -285,6 +289,7 @@ class Board(Definitions):
         spool is a different one (an empty disk), it is unknown whether it started, and the execution is lost. An
         execution that was decided before the node's spool was known has not been ordered yet."""
         self.start_failures.met(node, inventory.fault)
+        self.node_limits.note(node, inventory.limits)
         known = set[Key]()
         for status in inventory.executions:
             known.add(status.key)
@@ -325,6 +330,7 @@ class Board(Definitions):
             self.cursor.sweeps,
             self.outbox.deliveries,
             self.outbox.unwritten,
+            self.node_limits.unwritten,
             self.agenda.is_busy,
         )
         if any(work) or (self.queue.by_job and self.queue.changed and not self.paused):
@@ -351,16 +357,19 @@ class Board(Definitions):
 
     @property
     def targets(self) -> Sequence[Member]:
-        """The members that tags may pick."""
+        """The members that tags may pick, with their limits."""
+        members = with_limits(self.members, self.node_limits.by_node)
         if not self.drained:
-            return self.members
-        return [member for member in self.members if member.name not in self.drained]
+            return members
+        return [member for member in members if member.name not in self.drained]
 
     def update_candidates(self) -> None:
         """Update the nodes that tags pick from, if any has joined, left or changed."""
-        if self.candidates.same(self.members, self.drained, self.spools):
+        members = with_limits(self.members, self.node_limits.by_node)
+        if self.candidates.same(members, self.drained, self.spools):
             return
-        self.candidates = Candidates(self.members, self.drained, self.spools)
+        self.candidates = Candidates(members, self.drained, self.spools)
+        self.node_limits.forget_others(self.candidates, self.now)
         self.queue.nodes_changed()
         present = [name for name in self.spools if name not in self.drained]
         self.agenda.nodes_changed(present, [member.name for member in self.members], self.now)

@@ -64,7 +64,7 @@ def find_nodes(board: Board, job: Job, run: Execution | None = None) -> tuple[li
     nodes = fit.pick(board.rng, board.start_failures.passed_over(job.name, board.now))
     if not nodes:
         away = fit.away or last_node(board.state(job.name), board.candidates)
-        return [], Blocker(Reason.NO_TARGET, _lacking(job), away)
+        return [], Blocker(Reason.NO_TARGET, lacking(job, fit.refusing), away)
     if len(nodes) > _FEW:
         most = MAX_EXECUTIONS
         if run is not None:
@@ -78,14 +78,15 @@ def find_nodes(board: Board, job: Job, run: Execution | None = None) -> tuple[li
     return nodes, None
 
 
-def unable(job: Job) -> str:
-    """Return why no node can run the job, if it has an executor that nodes may lack. Otherwise return ""."""
-    obstacle = _lacking(job)
-    return "" if obstacle is None else as_error(obstacle)
-
-
-def _lacking(job: Job) -> Obstacle | None:
-    return None if job.executor in ANYWHERE else Obstacle(executor=job.executor, tagged=bool(job.tags))
+def lacking(job: Job, refusing: Sequence[tuple[str, str]]) -> Obstacle | None:
+    """Return why no node can run the job, if some are `refusing` it or nodes may lack its executor."""
+    if job.executor in ANYWHERE and not refusing:
+        return None
+    by_reason: dict[str, list[str]] = {}
+    for node, reason in refusing:
+        by_reason.setdefault(reason, []).append(node)
+    refusals = "; ".join(f"on {_named(nodes)}, {reason}" for reason, nodes in [*by_reason.items()][:_NAMED])
+    return Obstacle(executor=job.executor, tagged=bool(job.tags), refusals=refusals)
 
 
 def last_node(state: JobState, candidates: Candidates) -> Sequence[str]:
@@ -165,8 +166,12 @@ def _on_time_only(job: Job, trigger: Trigger) -> bool:
 def listed(names: Sequence[str], one: str, several: str) -> str:
     """Return the names followed by the verb, in its singular or plural form: `a is`, `a and b are`,
     `a, b, c, d, e and 7 more are`."""
+    return f"{_named(names)} {one if len(names) == 1 else several}"
+
+
+def _named(names: Sequence[str]) -> str:
     if len(names) == 1:
-        return f"{names[0]} {one}"
+        return names[0]
     more = len(names) - _NAMED
     shown = [*names[:_NAMED], f"{more} more"] if more > 0 else names
-    return f"{', '.join(shown[:-1])} and {shown[-1]} {several}"
+    return f"{', '.join(shown[:-1])} and {shown[-1]}"

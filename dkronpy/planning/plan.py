@@ -21,7 +21,7 @@ from dkronpy.planning.missing_nodes import Blocker, order_expired
 from dkronpy.planning.overdue import find_overdue
 from dkronpy.planning.passing_on import pass_on
 from dkronpy.planning.queued import drop, start_queued
-from dkronpy.planning.results import apply_results, end_execution, remove_stored, replace
+from dkronpy.planning.results import apply_results, end_execution, remove_stored, replace, withdraw_if_refused
 from dkronpy.planning.rounds.notify import notify
 from dkronpy.planning.starting import order, start
 from dkronpy.planning.step import MAX_SIZE, Decision, Step
@@ -66,6 +66,7 @@ def plan(board: Board, now: int, most: int) -> Step | None:
     start_backfills(board, step, now)
     find_overdue(board, step, now)
     notify(board, step, now)
+    board.node_limits.write(step)
     after_crowded, board.crowded = board.crowded, not board.crowded and not step.room(4)
     step.max_changes, step.max_size = most, MAX_SIZE
     _start_due_fires(board, step, now)
@@ -188,7 +189,7 @@ def _resend_orders(board: Board, step: Step, now: int) -> None:
         if job is None:
             board.inbox.lost.append((key, "the job was deleted before its order was confirmed"))
             continue
-        if _withheld(board, step, job, execution, now):
+        if _withheld(board, step, job, execution, now) or withdraw_if_refused(board, step, job, execution, now):
             continue
         fault = board.start_failures.without_runner.get(execution.node)
         if fault and pass_on(board, step, execution, fault):

@@ -17,6 +17,7 @@ from dkronpy.planning.board import STARTED_DELAY, Board
 from dkronpy.planning.clock_correction import TOLERANCE
 from dkronpy.planning.counters import counted
 from dkronpy.planning.dependents import leave_store, remember_dependents
+from dkronpy.planning.missing_nodes import Blocker, lacking
 from dkronpy.planning.outages import (
     covers,
     did_not_run,
@@ -179,6 +180,31 @@ def _end_run(board: Board, step: Step, run: Run, job: Job | None, *, killed: boo
         board.timeline.remove(job.name)
     step.set_state(board.states, job.name, state)
     remember_dependents(board, run, success=status is JobStatus.SUCCESS)
+
+
+def withdraw_if_refused(board: Board, step: Step, job: Job, execution: Execution, now: int) -> bool:
+    """Take back an execution that has not started, if it was decided before its node told limits that forbid it. Return
+    whether that is so. A retry stays: its run has failed, and the node's refusal says why no attempt follows."""
+    limits = board.node_limits.by_node.get(execution.node)
+    reason = "" if limits is None else limits.refusal(job.executor, job.executor_config)
+    if not reason or execution.attempt > 1 or execution.key in board.kills:
+        return False
+    if pass_on(board, step, execution, reason):
+        return True
+    run = board.runs[execution.job, execution.group]
+    if len(run.executions) == 1:
+        missing = Blocker(Reason.NO_TARGET, lacking(job, [(execution.node, reason)]))
+        result = missing.record(execution, State.SKIPPED, finished=now)
+        end_execution(board, step, result, now)
+        count_missed(board, step, result)
+        return True
+    run.remove(execution.key)
+    if run.complete:
+        _end_run(board, step, run, job, killed=False, odd="", cause="")
+    step.put_run(run)
+    if run.may_leave_store:
+        leave_store(board, step, run)
+    return True
 
 
 def count_missed(board: Board, step: Step, result: Execution) -> None:

@@ -12,6 +12,7 @@ import msgspec
 from dkronpy.model.execution import Execution, Obstacle, Origin, Reason, State, Trigger
 from dkronpy.model.external_runs import HostReport
 from dkronpy.model.job import Edit, Job, JobState
+from dkronpy.model.limits import Limits
 from dkronpy.model.notification import Notification
 from dkronpy.model.order import Ended, Inventory, Key, Kill, Order, Rejected, Started
 from dkronpy.model.records import Backfill, Cursor, RunRecord, TriggerRecord
@@ -136,6 +137,7 @@ class Step:
     """Records of others that the leader has dealt with: to be deleted, as (kind, id)."""
     notifications: dict[str, Notification | None] = field(default_factory=dict)
     absences: dict[str, Absences | None] = field(default_factory=dict)
+    node_limits: dict[str, Limits | None] = field(default_factory=dict)
     cursor: Cursor | None = None
     orders: list[Dispatch] = field(default_factory=list)
     kills: list[Kill] = field(default_factory=list)
@@ -160,7 +162,7 @@ class Step:
     @property
     def changes(self) -> int:
         own = len(self._runs) + len(self.states) + len(self.triggers) + len(self.notifications) + len(self.absences)
-        return own + len(self.done)
+        return own + len(self.node_limits) + len(self.done)
 
     @property
     def empty(self) -> bool:
@@ -202,6 +204,11 @@ class Step:
         if notification is not None:
             self._count((id,), len(_encode(notification)))
         self.notifications[id] = notification
+
+    def put_limits(self, node: str, limits: Limits | None) -> None:
+        """Record the node's limits as they are now."""
+        self._count(("limits", node), len(_encode(limits)))
+        self.node_limits[node] = limits
 
     def seal(self) -> None:
         """Make the records of the runs, after all decisions."""

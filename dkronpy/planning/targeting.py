@@ -14,10 +14,10 @@ from dkronpy.model.job import Hash, Job, JobState
 from dkronpy.model.member import Member, MemberStatus, selects_none, split_count, value_of
 from dkronpy.model.times import epoch_text, rfc3339
 
-# ---- Picks the nodes for a run: those that have the job's tags and can run its executor.
+# ---- Picks the nodes for a run: those that have the job's tags, can run its executor, and whose limits allow it.
 
 MAX_KEPT: Final = 10_000
-"""For how many sets of tags and executors the matching nodes are cached."""
+"""For how many kinds of jobs the matching nodes are cached."""
 ANYWHERE: Final = BUILT_IN | {""}
 """Executors for which any node will do. Without an executor, the node says what is wrong with the job."""
 EXPECTED: Final = frozenset({MemberStatus.ALIVE, MemberStatus.FAILED})
@@ -35,9 +35,10 @@ def expected(tags: Mapping[str, str], members: Iterable[Member]) -> list[Member]
 
 
 def able(job: Job, members: Iterable[Member]) -> Iterable[Member]:
-    """Return the members that can run the job's executor."""
-    executor = job.executor
-    return members if executor in ANYWHERE else [member for member in members if member.can_run(executor)]
+    """Return the members that can run the job's executor, and whose limits allow the job."""
+    executor, config = job.executor, job.executor_config
+    having = members if executor in ANYWHERE else [member for member in members if member.can_run(executor)]
+    return [member for member in having if member.limits is None or not member.refusal(executor, config)]
 
 
 def _with_tags(tags: Mapping[str, str], members: Iterable[Member]) -> Iterable[Member]:
@@ -60,6 +61,8 @@ class MatchingNodes:
     executor; it is empty for those that are out of contact or have failed."""
     limit: int
     """The number of nodes that the tags ask for."""
+    refusing: Sequence[tuple[str, str]]
+    """The nodes whose limits forbid the job, as (name, reason). They are not among the others."""
 
     @cached_property
     def away(self) -> Sequence[str]:
@@ -83,7 +86,8 @@ class MatchingNodes:
 
 
 class Candidates:
-    """The nodes at one point in time. Jobs with the same tags and executor share the search for matching nodes."""
+    """The nodes at one point in time. Jobs share the search for matching nodes if they have the same tags and
+    executor, and the same values for the options that some node limits."""
 
     def __init__(
         self, members: Sequence[Member] = (), drained: Collection[str] = (), reachable: Collection[str] = ()
@@ -92,6 +96,8 @@ class Candidates:
         self._drained = frozenset(drained)
         self._reachable = frozenset(reachable)
         self._names = frozenset(member.name for member in members)
+        self._limited = [member for member in members if member.limits is not None]
+        self._options = sorted({option for one in members if one.limits is not None for option in one.limits.options})
         self._found: dict[tuple[object, ...], MatchingNodes] = {}
 
     def same(self, members: Sequence[Member], drained: Collection[str], reachable: Collection[str]) -> bool:
@@ -107,7 +113,9 @@ class Candidates:
     def of(self, job: Job) -> MatchingNodes:
         """Return the nodes for a job. Raises ValueError for an invalid count in its tags."""
         key: tuple[object, ...] = tuple(job.tags.items())
-        if job.executor not in ANYWHERE:
+        if self._limited:
+            key += (job.executor, *map(job.executor_config.get, self._options))
+        elif job.executor not in ANYWHERE:
             key += (job.executor,)
         found = self._found.get(key)
         if found is None:
@@ -130,8 +138,13 @@ class Candidates:
         if job.executor not in BUILT_IN:
             lost = (member for member in self._members if member.has_lost(job.executor) and member.status in EXPECTED)
             absent += [(member.name, "without the executor") for member in _with_tags(job.tags, lost)]
+        refusing = [
+            (member.name, reason)
+            for member in expected(job.tags, self._limited)
+            if (reason := member.refusal(job.executor, job.executor_config))
+        ]
         in_session = [name for name in alive if name in self._reachable]
-        return MatchingNodes(alive, in_session, absent, min(counts, default=len(alive)))
+        return MatchingNodes(alive, in_session, absent, min(counts, default=len(alive)), refusing)
 
 
 # ---- The environment variables that describe an execution to its process. Their names come from dsari and Dkron.

@@ -20,6 +20,7 @@ from dkronpy.model.channel import Channel
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.external_runs import HostReport
 from dkronpy.model.job import Edit, Job, JobState
+from dkronpy.model.limits import NO_LIMITS, Limits
 from dkronpy.model.member import EXECUTORS, Member
 from dkronpy.model.notification import Alarm, Notification
 from dkronpy.model.order import Ended, ExecutionStatus, Inventory, Key, Started
@@ -71,6 +72,7 @@ class Records:
     alarms: dict[str, Alarm] = field(default_factory=dict)
     silences: dict[str, Silence] = field(default_factory=dict)
     absences: dict[str, Absences] = field(default_factory=dict)
+    node_limits: dict[str, Limits] = field(default_factory=dict)
 
 
 @dataclass
@@ -84,6 +86,7 @@ class SimulatedNode:
     killed: set[Key] = field(default_factory=set)
     ended: dict[Key, Ended] = field(default_factory=dict)
     recorded: set[Key] = field(default_factory=set)
+    limits: Limits = NO_LIMITS
 
 
 class World:
@@ -247,6 +250,7 @@ class World:
                 alarms=store.alarms,
                 silences=store.silences,
                 absences=store.absences,
+                node_limits=store.node_limits,
             ),
             epoch=self.epoch,
             rng=self.rng,
@@ -318,7 +322,7 @@ class World:
             if key not in node.recorded
         ]
         spool = self.board.spools[node.name] = f"spool-{node.name}"
-        self.board.inbox.inventories.append((node.name, Inventory(spool, tuple(runs))))
+        self.board.inbox.inventories.append((node.name, Inventory(spool, tuple(runs), limits=node.limits)))
 
     # ---- time
 
@@ -374,6 +378,7 @@ class World:
         _apply(store.triggers, step.triggers)
         _apply(store.notifications, step.notifications)
         _apply(store.absences, step.absences)
+        _apply(store.node_limits, step.node_limits)
         for kind, id in step.done:
             if kind in ("kills", "silences"):
                 getattr(store, kind).pop(id, None)

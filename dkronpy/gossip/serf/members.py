@@ -255,4 +255,5 @@ class Members:
 
 
 def _member(node: Node, status: MemberStatus) -> Member:
-    return Member(node.name, node.address.host, node.address.port, decode_tags(node.meta), status, *node.versions)
+    tags = decode_tags(node.meta)
+    return Member(node.name, node.address.host, node.address.port, tags, status, *node.versions, limits=None)

@@ -23,6 +23,7 @@ from dkronpy.leader.connections import keep_session
 from dkronpy.leader.questions import OpenQuestions
 from dkronpy.leader.sessions import NodeClocks, Sessions
 from dkronpy.model.job import Job
+from dkronpy.model.limits import Limits
 from dkronpy.model.member import Member
 from dkronpy.model.moving import Counterpart, Errand, Findings, OldScheduler, Question, Subject, Switched
 from dkronpy.model.order import AnswerPart, Inventory, QuestionPart
@@ -30,7 +31,7 @@ from dkronpy.model.records import Epoch
 from dkronpy.moving import asking
 from dkronpy.moving.asking import Asker
 from dkronpy.node import answering, leader_session
-from dkronpy.node.limits import Limits, refused_questions
+from dkronpy.node.limits import refused_questions
 from dkronpy.node.node import Node
 from dkronpy.planning.step import Inbox
 from dkronpy.rpc.dialer import Dialer, open_session
@@ -177,7 +178,7 @@ async def test_a_process_ends_with_its_agent(tmp_path: Path) -> None:
 
 
 async def test_a_node_with_limits_refuses(pair: Pair) -> None:
-    pair.limits = Limits(executors=["http"])
+    pair.limits = Limits(executors=("http",))
     why = (
         "node n1 lets no server reach its old scheduler: its allow-executors does not have shell; "
         "`dkron compare --log` and `dkron take --by-hand` work without that"
@@ -191,11 +192,11 @@ async def test_a_node_with_limits_refuses(pair: Pair) -> None:
 
 def test_which_limits_forbid_questions() -> None:
     own = pwd.getpwuid(os.geteuid()).pw_name
-    for limits in (Limits(), Limits(users=[]), Limits(users=[own], executors=["shell"])):
+    for limits in (Limits(), Limits(users=()), Limits(users=(own,), executors=("shell",))):
         assert refused_questions(limits) == ""
-    assert refused_questions(Limits(users=["backup"])) == f"allow-su does not let jobs run as {own}"
+    assert refused_questions(Limits(users=("backup",))) == f"allow-su does not let jobs run as {own}"
     for commands in ([], ["true"], ["* *"]):
-        assert refused_questions(Limits(commands=commands)).startswith("allow-commands")
+        assert refused_questions(Limits(commands=tuple(commands))).startswith("allow-commands")
 
 
 async def test_nodes_that_are_away_or_too_old_get_no_message() -> None:

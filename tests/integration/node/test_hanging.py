@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from dkronpy.model.execution import State
+from dkronpy.model.limits import Limits
 from dkronpy.model.order import Attach, Ended, Kill, LeaseGrant, Order, Orders, ToLeader
-from dkronpy.node.limits import Limits
 from dkronpy.node.node import Node
 from tests.integration.node.test_node import received
 from tests.support.hanging import own_mounts
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.own_interpreter
 
 async def test_the_check_of_a_user_holds_up_no_other_order(tmp_path: Path) -> None:
     with own_mounts(tmp_path) as outside:
-        node = Node("n1", tmp_path / "spool", now=time.time_ns, monotonic=int, limits=lambda: Limits(users=["*"]))
+        node = Node("n1", tmp_path / "spool", now=time.time_ns, monotonic=int, limits=lambda: Limits(users=("*",)))
         await node.open()
         running = asyncio.create_task(node.run())
         try:

@@ -12,7 +12,7 @@ from dkronpy.executors.ecs.task import run_request, task_end
 from dkronpy.model import executors
 from dkronpy.model.access import Access, Level, Role, refusals
 from dkronpy.model.job import parse_job
-from dkronpy.node.limits import Limits, refused_executor
+from dkronpy.model.limits import Limits
 
 found.installed()
 NAMED = {"taskdefName": "report"}
@@ -161,5 +161,5 @@ def test_limits_only_allow_it_by_name():
     for allowed, refused in ((("*",), ["executor"]), (("ecs",), [])):
         access = Access((Role("team", Level.EDITOR, users=("team",), executors=allowed),))
         assert [field for field, _ in refusals(access, None, job)] == refused
-    assert refused_executor("ecs", Limits(users=["team"])).endswith("allow-executors must name ecs")
-    assert not refused_executor("ecs", Limits(users=["team"], executors=["ecs"]))
+    assert Limits(users=("team",)).executor_refusal("ecs").endswith("allow-executors must name ecs")
+    assert not Limits(users=("team",), executors=("ecs",)).executor_refusal("ecs")

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import os
 import pwd
+from itertools import product
 from typing import Any
 
+import msgspec
 import pytest
 
-from dkronpy.model.order import Order
-from dkronpy.node.limits import Limits, parse, refusal
+from dkronpy.model.limits import MAX_ANNOUNCED, Limits, parse_command
+from dkronpy.model.order import Inventory, Order
+from dkronpy.node.limits import refusal
 
 OWN = pwd.getpwuid(os.geteuid())
 OTHER = next(entry for entry in pwd.getpwall() if entry.pw_uid != OWN.pw_uid)
@@ -26,7 +29,7 @@ def order(
 
 
 def allows(entries: list[str], command: str, **fields: Any) -> bool:
-    return not refusal(order(command, **fields), Limits(commands=entries))
+    return not refusal(order(command, **fields), Limits(commands=tuple(entries)))
 
 
 @pytest.mark.parametrize(
@@ -77,9 +80,9 @@ def test_a_job_sets_only_the_variables_that_the_entry_names() -> None:
     for fields in refused:
         assert not allows(entries, "/opt/backup", **fields), fields
     given = order("/opt/backup", overrides={"TARGET": "db1", "PYTHONPATH": "/tmp"})
-    assert refusal(given, Limits(commands=entries)) == "allow-commands does not let this command have PYTHONPATH"
+    assert refusal(given, Limits(commands=tuple(entries))) == "allow-commands does not let this command have PYTHONPATH"
     in_config = Order("job", 1, 1, "n1", "shell", {"command": "/opt/backup", "env": "PATH=/tmp"})
-    assert refusal(in_config, Limits(commands=entries)) == "allow-commands does not let this command have PATH"
+    assert refusal(in_config, Limits(commands=tuple(entries))) == "allow-commands does not let this command have PATH"
 
 
 def test_the_run_appended_to_a_command_counts() -> None:
@@ -89,7 +92,7 @@ def test_the_run_appended_to_a_command_counts() -> None:
 
 def test_users() -> None:
     def refused(allowed: list[str], user: str = "") -> str:
-        return refusal(order(su=user) if user else order(), Limits(users=allowed))
+        return refusal(order(su=user) if user else order(), Limits(users=tuple(allowed)))
 
     for user in ("", OWN.pw_name, str(OWN.pw_uid)):
         assert refused([], user) == ""
@@ -105,19 +108,62 @@ def test_users() -> None:
 
 def test_executors() -> None:
     request = Order("job", 1, 1, "n1", "http", {"method": "GET", "url": "http://127.0.0.1:1/"})
-    assert refusal(request, Limits(executors=["shell"])) == "allow-executors does not have http"
-    assert refusal(order(), Limits(executors=[])) == "allow-executors does not have shell"
-    assert refusal(order(), Limits(executors=["shell"])) == ""
-    assert refusal(request, Limits(users=[], commands=[])) == "", "these only concern commands"
+    assert refusal(request, Limits(executors=("shell",))) == "allow-executors does not have http"
+    assert refusal(order(), Limits(executors=())) == "allow-executors does not have shell"
+    assert refusal(order(), Limits(executors=("shell",))) == ""
+    assert refusal(request, Limits(users=(), commands=())) == "", "these only concern commands"
     assert refusal(order(), Limits()) == ""
     docker = Order("job", 1, 1, "n1", "docker", {"image": "busybox"})
     named = "allow-su or allow-commands restrict it, so allow-executors must name docker"
-    assert refusal(docker, Limits()) == refusal(docker, Limits(users=[], executors=["docker"])) == ""
-    assert refusal(docker, Limits(users=["*"])) == refusal(docker, Limits(commands=["docker *"])) == named
-    assert refusal(docker, Limits(executors=["shell"])) == "allow-executors does not have docker"
+    assert refusal(docker, Limits()) == refusal(docker, Limits(users=(), executors=("docker",))) == ""
+    assert refusal(docker, Limits(users=("*",))) == refusal(docker, Limits(commands=("docker *",))) == named
+    assert refusal(docker, Limits(executors=("shell",))) == "allow-executors does not have docker"
 
 
 @pytest.mark.parametrize("text", ["", "A=1 ", "it's"])
 def test_an_entry_names_a_program(text: str) -> None:
     with pytest.raises(ValueError, match=r"names no program|close the quote"):
-        parse(text)
+        parse_command(text)
+
+
+# ---- What the servers know.
+
+USERS = (None, (), (OWN.pw_name,), (OTHER.pw_name[0] + "*", "someone"))
+LIMITS = [
+    Limits(*settings, agent_user=OWN.pw_name)
+    for settings in product(USERS, (None, (), ("shell",), ("http", "docker")), (None, (), ("echo *", "a | b")))
+]
+
+
+def test_the_servers_refuse_what_the_node_would() -> None:
+    commands = [{"command": "echo a"}, {"command": "a | b"}, {"command": "a | b", "shell": "true"}]
+    users = [{}, {"su": OWN.pw_name}, {"su": OTHER.pw_name}, {"su": "someone"}, {"su": f"{OWN.pw_name}:{OWN.pw_gid}"}]
+    jobs = [("shell", command | user) for command, user in product(commands, users)]
+    jobs += [("http", {"method": "GET", "url": "http://127.0.0.1:1/"}), ("docker", {"image": "busybox"})]
+    for limits, (executor, config) in product(LIMITS, jobs):
+        assert limits.refusal(executor, config) == refusal(Order("job", 1, 1, "n1", executor, config), limits)
+
+
+def test_the_servers_leave_to_the_node_what_only_it_can_tell() -> None:
+    limits = Limits(users=("backup",), commands=("/opt/backup job *",))
+    assert not limits.refusal("shell", {"command": "/opt/backup job a", "su": "34"})
+    assert not limits.refusal("shell", {"command": "/opt/backup job a"}), "the agent's user is unknown"
+    assert not limits.refusal("shell", {"command": "/opt/backup", "su": "backup", "append_run": "true"})
+    assert not limits.refusal("shell", {"command": "it's", "su": "backup"})
+    assert not Limits(users=()).refusal("shell", {"command": "true", "su": "backup"})
+
+
+def test_a_list_that_is_too_long_to_announce_is_left_out_as_a_whole() -> None:
+    long = tuple(f"name-{number}" for number in range(MAX_ANNOUNCED // 8))
+    assert Limits(long[:1000], ("shell",)).announced() == Limits(long[:1000], ("shell",))
+    assert Limits(("a",), ("shell",), long).announced() == Limits(("a",), ("shell",))
+    assert Limits(long, ("shell",)).announced() == Limits(None, ("shell",))
+
+
+def test_an_inventory_without_limits_allows_everything() -> None:
+    assert msgspec.json.decode(b'["inventory", "spool", []]', type=Inventory).limits == Limits()
+
+
+def test_no_server_takes_an_entry_that_it_cannot_read() -> None:
+    with pytest.raises(msgspec.ValidationError, match="close the quote"):
+        msgspec.json.decode(b"""{"commands": ["it's"]}""", type=Limits)

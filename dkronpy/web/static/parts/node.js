@@ -1,4 +1,4 @@
-// A node's state and its tags.
+// A node's state, its tags and its limits.
 import { html } from '../lib.js';
 import { Icon } from './icons.js';
 
@@ -16,3 +16,20 @@ export function Tags({ tags, all = false }) {
   const shown = Object.entries(tags ?? {}).filter(([key, value]) => all || !DULL.has(key) || (key === 'role' && value !== 'dkron'));
   return html`<span class="row node-tags">${shown.map(([key, value]) => html`<span key=${key} class="pill">${key}=${value}</span>`)}</span>`;
 }
+
+const listed = (names) => (names.length > 8 ? `${names.slice(0, 8).join(', ')} and ${names.length - 8} more` : names.join(', '));
+
+/** What a node is reserved for, in words; '' if it has no limits. */
+export function limitsOf({ limits }) {
+  if (!limits) return '';
+  const { users, executors, commands } = limits;
+  if (executors?.length === 0) return 'no jobs';
+  return [
+    users && (users.length ? `only as ${listed(users)}` : 'only as the agent’s user'),
+    executors && `only ${listed(executors)}`,
+    commands !== null && (commands === 1 ? 'only 1 command' : commands ? `only ${commands} commands` : 'no commands'),
+  ].filter(Boolean).join('; ');
+}
+
+/** The query of `GET nodes` that leaves out the nodes whose limits forbid a job. */
+export const allowing = (job) => ({ executor: job.executor ?? '', su: job.executor_config?.su ?? '' });

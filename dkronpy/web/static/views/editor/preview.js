@@ -5,6 +5,7 @@ import { useLoad } from '../../core/load.js';
 import { href } from '../../core/router.js';
 import { differences } from '../../parts/difference.js';
 import { Fires } from '../../parts/fires.js';
+import { allowing } from '../../parts/node.js';
 import { Card } from '../../parts/page.js';
 import { hasParents, isManual, parentsInWords } from './parents.js';
 import { ChangedRuns } from './whatif.js';
@@ -94,7 +95,8 @@ export function Preview({ draft, before, preview, able }) {
   const timing = useChangedTiming(before, draft);
   const tags = useSettled(JSON.stringify(draft.tags ?? {}));
   const query = Object.fromEntries(Object.entries(JSON.parse(tags)).map(([key, value]) => [`tags[${key}]`, value]));
-  const nodes = useLoad((signal) => get('nodes', query, { signal }), [tags]);
+  const allowed = useSettled(JSON.stringify(allowing(draft)));
+  const nodes = useLoad((signal) => get('nodes', { ...query, ...JSON.parse(allowed) }, { signal }), [tags, allowed]);
   return html`<div class="stack">
     <${Card} title=${hasParents(draft) ? 'Parents' : 'Next fires'}><${Timing} draft=${draft} preview=${preview} />
       <${ChangedRuns} before=${before} timing=${timing} /><//>

@@ -2,6 +2,8 @@
 import { html } from '../../lib.js';
 import { get } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
+import { allowing } from '../../parts/node.js';
+import { useSettled } from './preview.js';
 
 const MODES = { one: 'On one of…', node: 'On this node…', each: 'On each of…', all: 'On all nodes' };
 
@@ -47,7 +49,8 @@ export async function oneNode(signal) {
 
 /** `hint` helps to choose a single node. */
 export function Where({ form, hint = '' }) {
-  const { data } = useLoad((signal) => get('nodes', {}, { signal }), []);
+  const allowed = useSettled(JSON.stringify(allowing(form.draft)));
+  const { data } = useLoad((signal) => get('nodes', JSON.parse(allowed), { signal }), [allowed]);
   const able = form.executor?.nodes;
   const nodes = (data ?? []).filter((node) => isReady(node) && (able?.includes(node.name) ?? true));
   const { found, shared } = tagged(nodes);

@@ -9,7 +9,7 @@ import { href, route, setQuery } from '../../core/router.js';
 import { show } from '../../core/time.js';
 import { nodePath, undrain } from '../../parts/node-actions.js';
 import { Card, Empty, Facts, Failure, Heading } from '../../parts/page.js';
-import { NodeState, Tags } from '../../parts/node.js';
+import { limitsOf, NodeState, Tags } from '../../parts/node.js';
 import { PeriodFilter } from '../../parts/period.js';
 import { StateFilter } from '../../parts/run-filters.js';
 import { RunPages } from '../../parts/run-pages.js';
@@ -48,6 +48,7 @@ export function Node({ name }) {
           ['Role', node.leader ? 'server, leader' : node.server ? 'server' : 'agent'], ['Version', node.version], ['Gossip', node.address],
           ['Running', node.running], ['Starting', node.ordered || ''],
           ['Drained', node.drained && `since ${show(node.drained.since)} by ${node.drained.by}`],
+          ['Limits', limitsOf(node)],
           ['Tags', html`<${Tags} tags=${node.tags} all />`],
         ]} /><//>
         <${Fold} title="Jobs that can run here" aside=${node.jobs_total > node.jobs.length ? `${node.jobs.length} of ${node.jobs_total}` : node.jobs_total}>

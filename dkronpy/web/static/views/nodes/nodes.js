@@ -6,7 +6,7 @@ import { useLoad, useThrottled } from '../../core/load.js';
 import { href } from '../../core/router.js';
 import { span } from '../../core/time.js';
 import { Card, Failure, Heading } from '../../parts/page.js';
-import { NodeState, Tags } from '../../parts/node.js';
+import { limitsOf, NodeState, Tags } from '../../parts/node.js';
 
 export function Nodes() {
   const { data, error, reload } = useLoad((signal) => get('nodes', {}, { signal }), []);
@@ -24,7 +24,7 @@ export function Nodes() {
         <td>${node.leader ? html`<span class="pill busy">leader</span>` : node.server ? 'server' : 'agent'}</td>
         <td>${node.version}</td>
         <td><span class="meter"><meter min="0" max=${most} value=${node.running} aria-label="Runs on ${node.name}"></meter> ${node.running}${node.ordered ? html` <span class="muted">+${node.ordered} starting</span>` : ''}</span></td>
-        <td class="wide"><${Tags} tags=${node.tags} /></td>
+        <td class="wide"><${Tags} tags=${node.tags} />${node.limits && html`<div class="muted small">Runs ${limitsOf(node)}</div>`}</td>
       </tr>`)}</tbody>
     </table></div><//>`}`;
 }
