@@ -75,8 +75,14 @@ class WhatIfRoutes:
         members, seen = self._services.cluster.members(), self._context.surroundings(request).members
         if len(seen) == len(members):
             return members
-        choices = {tuple(stored.value.tags.items()) for stored in self._context.visibility(request).jobs.values()}
-        used = [member for tags in choices for member in expected(dict(tags), members)]
+        jobs = (stored.value for stored in self._context.visibility(request).jobs.values())
+        choices = {(tuple(job.tags.items()), job.executor, job.executor_config.get("su", "")) for job in jobs}
+        used = [
+            member
+            for tags, executor, su in choices
+            for member in expected(dict(tags), members)
+            if not member.refusal(executor, {"su": su})
+        ]
         names = {member.name for member in (*seen, *used)}
         return [member for member in members if member.name in names]
 

@@ -61,7 +61,7 @@ class MatchingNodes:
     executor; it is empty for those that are out of contact or have failed."""
     limit: int
     """The number of nodes that the tags ask for."""
-    refusing: Sequence[tuple[str, str]]
+    refusing: Sequence[tuple[str, str]] = ()
     """The nodes whose limits forbid the job, as (name, reason). They are not among the others."""
 
     @cached_property
@@ -138,11 +138,11 @@ class Candidates:
         if job.executor not in BUILT_IN:
             lost = (member for member in self._members if member.has_lost(job.executor) and member.status in EXPECTED)
             absent += [(member.name, "without the executor") for member in _with_tags(job.tags, lost)]
-        refusing = [
+        refusing = tuple(
             (member.name, reason)
             for member in expected(job.tags, self._limited)
             if (reason := member.refusal(job.executor, job.executor_config))
-        ]
+        )
         in_session = [name for name in alive if name in self._reachable]
         return MatchingNodes(alive, in_session, absent, min(counts, default=len(alive)), refusing)
 

@@ -81,5 +81,9 @@ def _not_yours(role: Role, field: str, listed: Sequence[str], name: str, noun: s
 
 
 def may_run_on(role: Role, node: Member) -> bool:
-    """Whether the tags that a role demands of jobs can choose this node."""
-    return all(key in node.tags and fits(node.tags[key], (value_of(tag),)) for key, tag in role.tags.items())
+    """Whether the tags that a role demands of jobs can choose this node, and it is not reserved for other users."""
+    tagged = all(key in node.tags and fits(node.tags[key], (value_of(tag),)) for key, tag in role.tags.items())
+    if not (tagged and role.users and node.limits is not None and node.limits.users):
+        return tagged
+    own, allowed = [pattern.partition(":")[0] for pattern in role.users], node.limits.users
+    return any(fits(name, allowed) for name in own) or any(fits(name, own) for name in allowed)

@@ -1,4 +1,4 @@
-"""A node refuses runs that its own settings forbid, whatever the leader orders."""
+"""A node gets no runs that its settings forbid, and refuses those of which the leader can't tell."""
 
 from __future__ import annotations
 
@@ -19,21 +19,23 @@ def test_a_node_refuses_what_its_settings_forbid(make_agent: Callable[..., Agent
         execution = agent.ended(job, agent.run(job))
         return execution["state"], execution["error"], execution["attempt"]
 
+    until(lambda: agent.get("/v1/nodes")[0]["limits"], 30, "the leader knows the settings")
     agent.job("allowed", "echo one | cat", retries=2)
     agent.job("forbidden", "echo one; echo two", retries=2)
-    agent.job("preloaded", "echo one", config={"env": "LD_PRELOAD=/tmp/evil.so"})
+    agent.job("preloaded", "echo one", config={"env": "LD_PRELOAD=/tmp/evil.so"}, retries=2)
     request = {"method": "GET", "url": f"http://127.0.0.1:{agent.port}/health"}
     asks = {"name": "asks", "schedule": "@manually", "executor": "http", "executor_config": request}
     agent.post("/v1/jobs", asks, status=201)
 
-    why = "node node1 refuses this run: its"
+    refused = "node node1 refuses this run: its allow-commands does not let this command have LD_PRELOAD"
     assert result("allowed") == ("success", "", 1)
-    assert result("forbidden") == ("failed", f"{why} allow-commands does not have this command", 1)
-    assert result("preloaded") == ("failed", f"{why} allow-commands does not let this command have LD_PRELOAD", 1)
-    assert result("asks") == ("failed", f"{why} allow-executors does not have http", 1)
-    assert agent.output(agent.executions("asks")[0]) == f"dkron: {why} allow-executors does not have http\n".encode()
+    nowhere = "no live node can run it: on node1,"
+    assert result("forbidden") == ("skipped", f"{nowhere} allow-commands does not have this command", 0)
+    assert result("asks") == ("skipped", f"{nowhere} allow-executors does not have http", 0)
+    assert result("preloaded") == ("failed", refused, 1)
+    assert agent.output(agent.executions("preloaded")[0]) == f"dkron: {refused}\n".encode()
 
     settings.write_text("")
     agent.signal(signal.SIGHUP)
-    until(lambda: "configuration read again" in agent.log.read_text(), 30, "the settings are reloaded")
+    until(lambda: agent.get("/v1/nodes")[0]["limits"] is None, 30, "the leader knows the new settings")
     assert result("forbidden") == ("success", "", 1)

@@ -12,7 +12,8 @@ from dkronpy.model.limits import Limits
 from dkronpy.model.member import Member
 from dkronpy.store.contract import Put
 from tests.integration.api.conftest import create, job
-from tests.support.api_node import ApiNode
+from tests.support.api_node import NODE, ApiNode
+from tests.support.signed_in import SignedIn
 
 LIMITS = {
     "wa": Limits(users=("a",), agent_user="root"),
@@ -83,3 +84,17 @@ async def test_previews_and_the_impact_of_a_node_leave_out_what_it_refuses(api: 
     for query, nodes in (("shell&su=b", ["wb"]), ("shell", []), ("http", ["wa"])):
         assert [node["name"] for node in await get(api, f"/v1/nodes?tags[role]=worker&executor={query}")] == nodes
     assert "wb" not in (await get(api, "/v1/executors/http"))["nodes"]
+
+
+@pytest.mark.parametrize(("users", "seen"), [(["a"], ["wa"]), (["b*:staff"], ["wb"]), ([], ["wa", "wb"])])
+async def test_a_team_sees_no_node_that_is_reserved_for_others(
+    signed_in: SignedIn, users: list[str], seen: list[str]
+) -> None:
+    await signed_in.role("team", level="viewer", jobs=["team-*"], users=users)
+    await signed_in.job("team-1", **of(seen[0][1]))
+    member = await signed_in.token("member", "team")
+    async with member.get("/v1/nodes") as response:
+        assert [node["name"] for node in await response.json()] == [NODE, *seen]
+    for name in LIMITS:
+        async with member.post("/v1/whatif", json={"away": [{"nodes": [name]}]}) as response:
+            assert response.ok == (name in seen)
