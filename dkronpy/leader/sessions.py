@@ -202,6 +202,7 @@ class Sessions:
         if self._open.get(session.node) is session:
             del self._open[session.node]
             self._forget(session.node)
+            self._wake()
 
     def _forget(self, node: str) -> None:
         self.spools.pop(node, None)
