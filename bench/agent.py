@@ -30,12 +30,14 @@ class Agent:
     data: Path
     port: int
     options: tuple[str, ...]
+    token: str = ""
 
     def call(self, method: str, path: str, body: object = None) -> Any:
         """Send a request and return the decoded answer. Raises RuntimeError for status 400 and above."""
         connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)
         try:
-            connection.request(method, path, None if body is None else json.dumps(body))
+            headers = {"Authorization": f"Bearer {self.token}"} if self.token else {}
+            connection.request(method, path, None if body is None else json.dumps(body), headers)
             response = connection.getresponse()
             data = response.read()
         finally:
@@ -69,11 +71,11 @@ def free_port() -> int:
         return probe.getsockname()[1]
 
 
-def spawn(data: Path, port: int, options: tuple[str, ...] = ()) -> Agent:
-    """Start an agent on this data directory. It may not answer yet."""
+def spawn(data: Path, port: int, options: tuple[str, ...] = (), source: Path = ROOT) -> Agent:
+    """Start an agent on this data directory, with the package in `source`. It may not answer yet."""
     arguments = ["-m", "dkronpy", "agent", "--server", f"--data-dir={data}", f"--http-addr=127.0.0.1:{port}"]
     arguments += [f"--bind-addr=127.0.0.1:{free_port()}", f"--rpc-port={free_port()}", "--log-level=warning", *options]
-    return Agent(subprocess.Popen([sys.executable, *arguments], cwd=ROOT), data, port, options)
+    return Agent(subprocess.Popen([sys.executable, *arguments], cwd=source), data, port, options)
 
 
 def wait_healthy(agent: Agent, seconds: float = 60) -> float:
@@ -90,10 +92,10 @@ def wait_healthy(agent: Agent, seconds: float = 60) -> float:
 
 
 @contextmanager
-def agent(*options: str, data: Path | None = None) -> Generator[Agent]:
+def agent(*options: str, data: Path | None = None, source: Path = ROOT) -> Generator[Agent]:
     """Start a new agent. When the block ends, stop it and its runner, and delete its data."""
     with tempfile.TemporaryDirectory(prefix="dkron-bench-") as folder:
-        running = spawn(data or Path(folder) / "data", free_port(), options)
+        running = spawn(data or Path(folder) / "data", free_port(), options, source)
         try:
             wait_healthy(running)
             yield running

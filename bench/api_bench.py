@@ -1,25 +1,30 @@
-"""The HTTP API of one server under wrk: reads of one job, lists of 1,000 jobs, and jobs created per second with the
-processor time of each.
+"""The HTTP API of one server under wrk: reads of one job, lists of 1,000 jobs, and new jobs, each per second and with
+the processor time of a request.
 
-    python bench/api_bench.py [--seconds 8]
+    python bench/api_bench.py [--seconds 8] [--against COMMIT]...
 
-Needs wrk. Created jobs are durable before the answer. So in turns, two bare aiohttp servers get the same requests: one
-only answers, the other also writes them to SQLite.
+Needs wrk. One server lets everybody in, and another is called with the token of a team's role. `--against` adds the
+servers of other commits. All get the same requests for a second each, in turns, so that a busy machine slows all alike.
+
+Created jobs are durable before the answer. So two bare aiohttp servers take part, too: one only answers, the other also
+writes the jobs to SQLite.
 """
 
 from __future__ import annotations
 
 import argparse
 import re
+import secrets
 import socket
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Generator
-from contextlib import contextmanager
+from collections.abc import Callable, Generator, Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+from statistics import median
 
 from agent import ROOT, Agent, agent, cpu_seconds, free_port, syncs_per_second
 
@@ -27,13 +32,87 @@ from tests.support.processes import until
 
 CREATE = """
 local n = 0
+wrk.headers["Content-Type"] = "application/json"
 request = function()
   n = n + 1
   local body = string.format(
-    '{"name":"PREFIX-%d","schedule":"*/5 * * * *","executor":"shell","executor_config":{"command":"true"}}', n)
-  return wrk.format("POST", "/v1/jobs", {["Content-Type"]="application/json"}, body)
+    '{"name":"job-ROUND-%d","schedule":"*/5 HOUR * * *","executor":"shell","executor_config":{"command":"true"}}', n)
+  return wrk.format("POST", "/v1/jobs", nil, body)
 end
 """
+
+# ---- The servers.
+
+
+@dataclass(frozen=True)
+class Target:
+    """A server, and the token with which it is called."""
+
+    name: str
+    port: int
+    pid: int
+    token: str = ""
+
+
+def of_version(stack: ExitStack, folder: Path, name: str, source: Path) -> Iterator[Target]:
+    """Start a server that lets everybody in, and one for a team if this version has roles."""
+    running = stack.enter_context(agent(source=source))
+    add_jobs(running)
+    yield Target(name, running.port, running.process.pid)
+    if "/v1/roles" in (source / "openapi.yaml").read_text():
+        admin, tokens = secrets.token_hex(32), folder / "tokens"
+        tokens.touch(0o600)
+        tokens.write_text(f"write {admin} admin\n")
+        running = stack.enter_context(agent(f"--http-token-file={tokens}", source=source))
+        running.token = admin
+        add_jobs(running)
+        running.call("PUT", "/v1/roles/team", {"level": "editor", "jobs": ["job-*"]})
+        token = running.call("POST", "/v1/tokens", {"name": "team", "roles": ["team"]})["token"]
+        yield Target(f"{name}, a team", running.port, running.process.pid, token)
+
+
+def add_jobs(running: Agent) -> None:
+    for index in range(1000):
+        job = {
+            "name": f"job-{index}",
+            "schedule": "0 30 2 * * *",
+            "timezone": "Europe/Berlin",
+            "owner": "Platform Team",
+            "tags": {"dkron_server": "true:1"},
+            "executor": "shell",
+            "executor_config": {"command": "date"},
+        }
+        running.call("POST", "/v1/jobs", job)
+
+
+def unpacked(commit: str, folder: Path) -> Path:
+    """Return a new folder with the source of a commit."""
+    source = Path(tempfile.mkdtemp(dir=folder))
+    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, stdout=subprocess.PIPE, check=True)
+    subprocess.run(["tar", "-x"], cwd=source, input=archive.stdout, check=True)
+    return source
+
+
+def answers(port: int) -> bool:
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+@contextmanager
+def bare_server(name: str, database: Path | None = None) -> Generator[Target]:
+    """Run a bare aiohttp server, which writes to a database if one is given."""
+    port = free_port()
+    arguments = [str(port)] if database is None else [str(port), str(database)]
+    process = subprocess.Popen([sys.executable, "bench/bare_server.py", *arguments], cwd=ROOT)
+    try:
+        until(lambda: answers(port), 30, "the bare server answers")
+        yield Target(name, port, process.pid)
+    finally:
+        process.kill()
+        process.wait()
+
+
+# ---- The load.
 
 
 @dataclass
@@ -44,96 +123,63 @@ class Load:
     """Requests per second."""
     cost: float
     """Processor time (µs) of a request."""
-    p99: str
 
 
-def wrk(port: int, pid: int, path: str, seconds: int, script: Path | None = None) -> Load:
-    """Send requests over 16 connections."""
-    arguments = ["wrk", "-t1", "-c16", f"-d{seconds}s", "--latency"]
-    arguments += ["-s", str(script)] if script else []
-    before = cpu_seconds(pid)
+def wrk(target: Target, path: str, options: Sequence[str]) -> Load:
+    """Send requests over 16 connections for a second."""
+    arguments = ["wrk", "-t1", "-c16", "-d1s", *options]
+    arguments += ["-H", f"Authorization: Bearer {target.token}"] if target.token else []
+    before = cpu_seconds(target.pid)
     output = subprocess.run(
-        [*arguments, f"http://127.0.0.1:{port}{path}"], capture_output=True, text=True, check=True
+        [*arguments, f"http://127.0.0.1:{target.port}{path}"], capture_output=True, text=True, check=True
     ).stdout
     time.sleep(0.2)  # the leader adopts the last jobs
-    processor = cpu_seconds(pid) - before
+    processor = cpu_seconds(target.pid) - before
     done = re.search(r"(\d+) requests in ", output)
     rate = re.search(r"Requests/sec:\s+([\d.]+)", output)
-    p99 = re.search(r"99%\s+(\S+)", output)
-    if done is None or rate is None or p99 is None or "Non-2xx" in output:
+    if done is None or rate is None or "Non-2xx" in output:
         raise RuntimeError(output)
-    return Load(float(rate[1]), processor * 1e6 / max(int(done[1]), 1), p99[1])
+    return Load(float(rate[1]), processor * 1e6 / max(int(done[1]), 1))
 
 
-def answers(port: int) -> bool:
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
+def compare(
+    what: str,
+    targets: Sequence[Target],
+    path: str,
+    rounds: int,
+    options: Callable[[int], Sequence[str]] = lambda _: (),
+) -> None:
+    """Load the servers in turns, and print the medians. `options` returns those of wrk for a round."""
+    loads = [[wrk(target, path, options(number)) for target in targets] for number in range(rounds)]
+    print(f"{what:28}{'per second':>12}{'µs each':>10}{'least':>8}{'of the first':>14}")
+    for index, target in enumerate(targets):
+        rate, costs = median(turn[index].rate for turn in loads), [turn[index].cost for turn in loads]
+        ratio = median(turn[index].cost / turn[0].cost for turn in loads)
+        print(f"  {target.name:26}{rate:12,.0f}{median(costs):10,.0f}{min(costs):8,.0f}{ratio:14.2f}")
 
 
-@contextmanager
-def bare_server(database: Path | None = None) -> Generator[tuple[int, int]]:
-    """Run a bare aiohttp server, which writes to a database if one is given. Return its port and process."""
-    port = free_port()
-    arguments = [str(port)] if database is None else [str(port), str(database)]
-    process = subprocess.Popen([sys.executable, "bench/bare_server.py", *arguments], cwd=ROOT)
-    try:
-        until(lambda: answers(port), 30, "the bare server answers")
-        yield port, process.pid
-    finally:
-        process.kill()
-        process.wait()
-
-
-def created(running: Agent, rounds: int) -> None:
-    """Create jobs, and send the same requests to bare servers, for a second each in turns."""
-    with (
-        tempfile.TemporaryDirectory(prefix="dkron-bench-") as folder,
-        bare_server() as bare,
-        bare_server(Path(folder) / "jobs.db") as writing,
-    ):
-        servers = {
-            "POST jobs": (running.port, running.process.pid),
-            "a bare server": bare,
-            "a bare server with SQLite": writing,
-        }
-        loads: dict[str, list[Load]] = {what: [] for what in servers}
-        for number in range(rounds):
-            script = Path(folder) / "create.lua"
-            script.write_text(CREATE.replace("PREFIX", f"w{number}"))
-            for what, (port, pid) in servers.items():
-                loads[what].append(wrk(port, pid, "/v1/jobs", 1, script))
-    middle = rounds // 2
-    for what, found in loads.items():
-        rates, costs = sorted(load.rate for load in found), sorted(load.cost for load in found)
-        print(f"{what + ':':27}{rates[middle]:,.0f}/s, {costs[middle]:.0f} µs of processor each (median;", end=" ")
-        print(f"best {rates[-1]:,.0f}/s, {costs[0]:.0f} µs)")
-    ours, *others = loads
-    for other in others:
-        pairs = zip(loads[ours], loads[other], strict=True)
-        print(f"share of {other}: {sorted(one.rate / raw.rate for one, raw in pairs)[middle]:.2f}")
-    print(f"fdatasync {syncs_per_second(running.data):,.0f}/s")
+def creating(folder: Path, number: int) -> list[str]:
+    """Return the options with which wrk creates the jobs of a round. None of them is due soon."""
+    script, hour = folder / "create.lua", (time.localtime().tm_hour + 12) % 24
+    script.write_text(CREATE.replace("ROUND", str(number)).replace("HOUR", str(hour)))
+    return ["-s", str(script)]
 
 
 def main() -> None:
-    options = argparse.ArgumentParser(description=__doc__)
-    options.add_argument("--seconds", type=int, default=8)
-    seconds = options.parse_args().seconds
-    with agent() as running:
-        for index in range(1000):
-            job = {
-                "name": f"job-{index}",
-                "schedule": "0 30 2 * * *",
-                "timezone": "Europe/Berlin",
-                "owner": "Platform Team",
-                "tags": {"dkron_server": "true:1"},
-                "executor": "shell",
-                "executor_config": {"command": "date"},
-            }
-            running.call("POST", "/v1/jobs", job)
-        for what, path in (("GET one job:", "/v1/jobs/job-7"), ("GET the list of 1,000:", "/v1/jobs")):
-            load = wrk(running.port, running.process.pid, path, seconds)
-            print(f"{what:27}{load.rate:,.0f}/s, p99 {load.p99}, {load.cost:.0f} µs of processor each")
-        created(running, seconds)
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--seconds", type=int, default=8, help="of each kind of request, for each server")
+    parser.add_argument("--against", action="append", default=[], metavar="COMMIT")
+    options = parser.parse_args()
+    with ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="dkron-bench-")))
+        sources = {"now": ROOT} | {commit: unpacked(commit, folder) for commit in options.against}
+        servers = [target for name, source in sources.items() for target in of_version(stack, folder, name, source)]
+        compare("GET one job", servers, "/v1/jobs/job-7", options.seconds)
+        compare("GET the list of 1,000", servers, "/v1/jobs", options.seconds)
+        servers.append(stack.enter_context(bare_server("bare")))
+        servers.append(stack.enter_context(bare_server("bare, with SQLite", folder / "jobs.db")))
+        compare("POST a job", servers, "/v1/jobs", options.seconds, lambda number: creating(folder, number))
+        print(f"fdatasync {syncs_per_second(folder):,.0f}/s")
 
 
 if __name__ == "__main__":
