@@ -134,7 +134,7 @@ class Server:
         )
         self._messenger = Messenger(settings, gatherer, self.mirror.channels, catalog.channels.opened, time.time_ns)
         self._successor = Successor(at_start, catalog, self._history, everybody)
-        self.mirror.subscribe(self._yield_to_takeover)
+        self.mirror.subscribe(self._yield_to_takeover, self._keys.takeover)
         self.job_directory: JobWatcher | None = None
         if at_start.job_dir is not None:
             delete = at_start.job_dir_remove is JobDirRemove.DELETE
@@ -257,10 +257,9 @@ class Server:
         replication = None if self.replication is None else self.replication.unable()
         return self.mirror.fault or self._clocks.fault(time.monotonic()) or replication or self._successor.hindrance()
 
-    def _yield_to_takeover(self, changes: Sequence[Change]) -> None:
+    def _yield_to_takeover(self, _: Sequence[Change]) -> None:
         """Give up the lead of an empty cluster when another server brings Dkron's jobs."""
-        offered = any(change.kind == self._keys.takeover.name for change in changes)
-        if offered and self.candidacy.leadership.epoch and self._successor.hindrance():
+        if self.candidacy.leadership.epoch and self._successor.hindrance():
             self.candidacy.restart()
 
     def _begin(self, epoch: Versioned[Epoch]) -> LeaderTerm:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import inspect
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence, Set
@@ -70,6 +71,7 @@ def needs(need: Need) -> Callable[[_Handler], _Handler]:
     return declare
 
 
+@functools.cache
 def need_of(handler: Callable[..., object]) -> Need | None:
     """Return what a handler has declared."""
     handler = inspect.unwrap(handler)
@@ -258,7 +260,7 @@ class Visibilities:
     def __init__(self, mirror: Mirror) -> None:
         self._mirror = mirror
         self._known: WeakKeyDictionary[Access, Visibility] = WeakKeyDictionary()
-        mirror.subscribe(self._changed)
+        mirror.subscribe(self._changed, mirror.keys.job)
 
     def of(self, request: web.Request) -> Visibility:
         access = caller(request).access
@@ -268,9 +270,9 @@ class Visibilities:
         return visibility
 
     def _changed(self, changes: Sequence[Change]) -> None:
-        if names := {change.name for change in changes if change.kind == "jobs"}:
-            for visibility in self._known.values():
-                visibility.update(names)
+        names = {change.name for change in changes}
+        for visibility in self._known.values():
+            visibility.update(names)
 
 
 # ---- Keeps what is expensive to compute for each group of callers who see the same jobs.

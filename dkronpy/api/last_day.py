@@ -68,7 +68,7 @@ class LastDay:
         self._visibility = visibility
         self._reading: asyncio.Task[None] | None = None
         self._begin()
-        self._unsubscribe = mirror.subscribe(self._changed)
+        self._unsubscribe = mirror.subscribe(self._changed, mirror.keys.job, mirror.keys.run)
 
     def _begin(self) -> None:
         """Forget all results, so that those up to now are read from the history."""
@@ -155,7 +155,7 @@ class LastDay:
         for change in changes:
             if change.kind == "jobs":
                 self._job_changed(change)
-            elif change.kind == "runs" and change.new is not None and self._counts(change.name):
+            elif change.new is not None and self._counts(change.name):
                 self._run_changed(change.old, change.new)
 
     def _counts(self, job: str) -> bool:

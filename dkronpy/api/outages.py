@@ -79,7 +79,7 @@ class Outages:
         self._blocked: Mapping[str, list[str]] | None = None
         self._changes = 0
         """Increases whenever `_blocked` is dropped."""
-        self._mirror.subscribe(self._changed)
+        self._mirror.subscribe(self._changed, self._mirror.keys.job, self._mirror.keys.state)
 
     async def first(
         self, order: Order, visibility: Visibility, most: int, until: int = NEVER

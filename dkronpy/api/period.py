@@ -275,12 +275,12 @@ class PeriodRoutes:
         self._answers: dict[tuple[Period, Order, Visibility | None], tuple[float, asyncio.Task[PeriodShape]]] = {}
         """The latest answers, and until when (loop time) they are good. All who see everything share one, under
         None."""
-        context.services.mirror.subscribe(self._changed)
+        mirror = context.services.mirror
+        mirror.subscribe(self._changed, mirror.keys.silence)
 
-    def _changed(self, changes: Sequence[Change]) -> None:
+    def _changed(self, _: Sequence[Change]) -> None:
         """Let people see at once what they have silenced or taken."""
-        if any(change.kind == "silences" for change in changes):
-            self._answers.clear()
+        self._answers.clear()
 
     def routes(self) -> list[web.RouteDef]:
         return [web.get("/v1/period", self.get)]

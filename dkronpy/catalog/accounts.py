@@ -129,7 +129,7 @@ class Tokens(NamedRecords[TokenRecord]):
         self.uses = Uses(store, mirror, now, self._kind)
         self._names: dict[str, str] | None = None
         """By digest, until a token changes."""
-        mirror.subscribe(self._changed)
+        mirror.subscribe(self._changed, self._kind)
 
     @property
     def _kind(self) -> RecordKind[str, TokenRecord]:
@@ -141,9 +141,8 @@ class Tokens(NamedRecords[TokenRecord]):
     def _content(self, record: TokenRecord) -> TokenRecord | None:
         return None if record.revoked else record
 
-    def _changed(self, changes: Sequence[Change]) -> None:
-        if self._keys.token.name in {change.kind for change in changes}:
-            self._names = None
+    def _changed(self, _: Sequence[Change]) -> None:
+        self._names = None
 
     def find(self, text: str) -> tuple[str, TokenRecord] | None:
         """Return the name and the record of a token, which may have expired."""

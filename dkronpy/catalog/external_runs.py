@@ -242,15 +242,14 @@ class Pings(Writer):
         self._runs = runs
         self._jobs: dict[str, str] = {}
         """The job of each key."""
-        mirror.subscribe(self._changed)
+        mirror.subscribe(self._changed, mirror.keys.ping)
 
     def _changed(self, changes: Sequence[Change]) -> None:
         for change in changes:
-            if change.kind == self._keys.ping.name:
-                if change.old is not None:
-                    self._jobs.pop(change.old.key, None)
-                if change.new is not None:
-                    self._jobs[change.new.key] = change.name
+            if change.old is not None:
+                self._jobs.pop(change.old.key, None)
+            if change.new is not None:
+                self._jobs[change.new.key] = change.name
 
     async def key(self, name: str, *, by: str, renew: bool = False) -> str:
         """Return the key in a job's ping URL. With `renew`, make a new one, and the old one no longer works. Raises

@@ -98,12 +98,11 @@ class DeletedJobs:
         self.until: dict[str, int] = {}
         for name in mirror.jobs:
             self._update(name)
-        mirror.subscribe(self._changed)
+        mirror.subscribe(self._changed, mirror.keys.job, mirror.keys.state)
 
     def _changed(self, changes: Sequence[Change]) -> None:
         for change in changes:
-            if change.kind in ("jobs", "states"):
-                self._update(change.name)
+            self._update(change.name)
 
     def _update(self, name: str) -> None:
         if (until := deleted_until(self._mirror, name)) is not None:

@@ -156,7 +156,7 @@ class Mirror:
         self.last_change = 0
         """When (ns) the store was last read or reported a change. While a server leads, its lease changes each
         second."""
-        self._listeners: list[Listener] = []
+        self._listeners: list[tuple[Listener, frozenset[str]]] = []
         self._waiters: list[tuple[int, asyncio.Future[None]]] = []
 
     def table(self, kind: RecordKind[Id, Record]) -> dict[Id, Versioned[Record]]:
@@ -229,7 +229,7 @@ class Mirror:
     async def without(self, kind: RecordKind[Id, Record], id: Id) -> None:
         """Wait until there is no such record: the leader deletes a request once it is carried out."""
         gone = asyncio.Event()
-        unsubscribe = self.subscribe(lambda _: None if self.get(kind, id) else gone.set())
+        unsubscribe = self.subscribe(lambda _: None if self.get(kind, id) else gone.set(), kind)
         try:
             if self.get(kind, id) is not None:
                 await gone.wait()
@@ -247,10 +247,12 @@ class Mirror:
                 if not execution.value.state.final:
                     yield execution.value
 
-    def subscribe(self, listener: Listener) -> Callable[[], None]:
-        """Call `listener` with every batch of changes from now on. Return a function that ends this."""
-        self._listeners.append(listener)
-        return lambda: self._listeners.remove(listener)
+    def subscribe(self, listener: Listener, *kinds: AnyKind) -> Callable[[], None]:
+        """Call `listener` with every batch of changes from now on; with `kinds`, only with the changes of these.
+        Return a function that ends this."""
+        entry = listener, frozenset(kind.name for kind in kinds)
+        self._listeners.append(entry)
+        return lambda: self._listeners.remove(entry)
 
     async def reached(self, revision: int) -> None:
         """Wait until the mirror shows everything committed up to `revision`."""
@@ -345,8 +347,12 @@ class Mirror:
             self.revision = max(self.revision, events[-1].revision)
             self.last_change = time.time_ns()
         if changes:
-            for listener in tuple(self._listeners):
-                listener(changes)
+            changed = {change.kind for change in changes}
+            for listener, kinds in tuple(self._listeners):
+                if not kinds:
+                    listener(changes)
+                elif not kinds.isdisjoint(changed):
+                    listener([change for change in changes if change.kind in kinds])
         self._wake()
 
     def _wake(self) -> None:

@@ -113,7 +113,7 @@ class Leadership:
 
     async def run(self) -> None:
         """Take part until `stop`, then hand over."""
-        unsubscribe = self._mirror.subscribe(self._watch)
+        unsubscribe = self._mirror.subscribe(self._watch, self._keys.lease, self._keys.epoch)
         self._note_epoch()
         try:
             async with asyncio.TaskGroup() as group:
@@ -209,7 +209,7 @@ class Leadership:
                     self._claims.released()
                 else:
                     self._claims.renewed(time.monotonic(), change.new.epoch)
-            elif change.kind == self._keys.epoch.name:
+            else:
                 self._claims.saw(time.monotonic())
                 self._note_epoch()
                 self._epoch_changed.set()

@@ -257,10 +257,11 @@ class Leader:
 
     def _apply_changes(self, changes: Sequence[Change]) -> None:
         """Pass on what users have written to the store."""
+        dormant = self._resources.mirror.dormant
         for change in changes:
             if change.kind == "clears" and change.new is not None:
                 self._deletion.clear_history(change.name)
-            elif apply_change(self._board, change, dormant=self._resources.mirror.dormant):
+            elif apply_change(self._board, change, dormant=dormant):
                 self._wake.set()
 
     # ---- waiting

@@ -78,7 +78,7 @@ class Observer:
 
     async def run(self) -> None:
         """Look until cancelled."""
-        unsubscribe, result = self._mirror.subscribe(self._changed), self._next
+        unsubscribe, result = self._mirror.subscribe(self._changed, self._mirror.keys.move), self._next
         try:
             async with asyncio.TaskGroup() as group:
                 while True:
@@ -97,8 +97,7 @@ class Observer:
 
     def _changed(self, changes: Sequence[Change]) -> None:
         """Look soon after a counterpart was set or a switch has ended."""
-        moves = self._mirror.keys.move.name
-        if any(change.kind == moves and change.new is not None and change.new.switch is None for change in changes):
+        if any(change.new is not None and change.new.switch is None for change in changes):
             self._wake.set()
 
     async def _look(self, group: asyncio.TaskGroup) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -61,7 +61,7 @@ class GrowthWatcher:
 
     def start(self) -> None:
         """Begin to watch. The mirror must be loaded."""
-        self._mirror.subscribe(self._changed)
+        self._mirror.subscribe(self._changed, self._mirror.keys.growth, self._mirror.keys.job)
         if self._alone_before and is_alone(self._nodes()):
             self._count_all()
 
@@ -99,18 +99,18 @@ class GrowthWatcher:
         return None if stored is None else stored.value
 
     def _count_all(self) -> None:
-        for job in self._mirror.jobs.values():
-            self._count(job.value)
+        self._count(job.value for job in self._mirror.jobs.values() if is_untagged(job.value))
 
-    def _count(self, job: Job) -> None:
-        if is_untagged(job):
-            self._newest = max(self._newest, job.created)
+    def _count(self, untagged: Iterable[Job]) -> None:
+        self._newest = max([self._newest, *[job.created for job in untagged]])
 
     def _changed(self, changes: Sequence[Change]) -> None:
+        written: list[Job] = []
         for change in changes:
-            if change.kind == "growth":
+            if change.kind == "growth" or (change.old is not None and is_untagged(change.old)):
                 self._undecided = None
-            elif change.kind == "jobs" and any(job and is_untagged(job) for job in (change.old, change.new)):
+            if change.kind == "jobs" and change.new is not None and is_untagged(change.new):
                 self._undecided = None
-                if change.new is not None and self._leading() and is_alone(self._nodes()):
-                    self._count(change.new)
+                written.append(change.new)
+        if written and self._leading() and is_alone(self._nodes()):
+            self._count(written)
