@@ -45,6 +45,8 @@ T = TypeVar("T")
 
 MAX_BATCH = 256
 """Once a transaction has this many commits, the others wait for the next one."""
+GATHERING = 8
+"""For how many iterations of the event loop a commit waits at most for others."""
 
 _ROWS = 128  # rows per statement: SQLite binds at most 32,766 values, and long prepared statements use memory
 _SLICE = 100  # rows read at a time: takes well below 1 ms
@@ -175,13 +177,19 @@ class _WriterThread(threading.Thread):
         """Accept a commit. The future returns its revision or raises its StoreError."""
         future: asyncio.Future[int] = self._loop.create_future()
         if not self._accepted:
-            self._loop.call_soon(self._hand_over)
+            self._loop.call_soon(self._gather, 0, GATHERING)
         self._accepted.append(_Commit(guards, operations, future))
         return future
 
+    def _gather(self, seen: int, turns: int) -> None:
+        """Pass commits on once an iteration of the event loop has added none. Otherwise the thread would start with
+        the first one alone."""
+        if turns and len(self._accepted) > seen:
+            self._loop.call_soon(self._gather, len(self._accepted), turns - 1)
+        else:
+            self._hand_over()
+
     def _hand_over(self) -> None:
-        """Pass on all commits of one iteration of the event loop together. Otherwise the thread would start with the
-        first one alone."""
         if self._accepted:
             self._waiting.put([*self._accepted])
             self._accepted.clear()
