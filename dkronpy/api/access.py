@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import functools
-import inspect
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
@@ -28,7 +26,6 @@ from dkronpy.web.routes import is_dashboard
 # job leaves out what the caller may not see: it reads `Context.visibility(request)`.
 
 _Handler = TypeVar("_Handler", bound=Callable[..., Awaitable[web.StreamResponse]])
-_NEEDS: Final = dict[object, Need]()
 _INSUFFICIENT: Final = {"WWW-Authenticate": 'Bearer realm="dkron", error="insufficient_scope"'}
 
 
@@ -65,26 +62,23 @@ def needs(need: Need) -> Callable[[_Handler], _Handler]:
     """Declare what the requests of a handler need."""
 
     def declare(handler: _Handler) -> _Handler:
-        _NEEDS[handler] = need
+        vars(handler)["need"] = need  # methods and wrappers show it, too
         return handler
 
     return declare
 
 
-@functools.cache
 def need_of(handler: Callable[..., object]) -> Need | None:
     """Return what a handler has declared."""
-    handler = inspect.unwrap(handler)
-    return _NEEDS.get(getattr(handler, "__func__", handler))
+    return getattr(handler, "need", None)
 
 
 def required(request: web.Request) -> Need:
     """Return what a request needs."""
     if is_dashboard(request) or request.method == "OPTIONS":
         return Need.NOTHING
-    if request.match_info.http_exception is not None:
-        return Need.SIGN_IN  # there is no such route
-    return need_of(request.match_info.handler) or Need.ADMIN
+    path = request.match_info
+    return need_of(path.handler) or (Need.ADMIN if path.http_exception is None else Need.SIGN_IN)  # or no route
 
 
 def check_access(request: web.Request, need: Need, mirror: Mirror) -> None:

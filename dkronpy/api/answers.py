@@ -8,7 +8,6 @@ from typing import Final
 
 import msgspec
 from aiohttp import web
-from multidict import CIMultiDict
 
 from dkronpy.catalog.external_runs import PingNotFound
 from dkronpy.catalog.writing import (
@@ -30,7 +29,7 @@ from dkronpy.store.contract import OutcomeUnknown, StoreError, StoreFull, TooLar
 # ---- JSON responses. `?pretty` indents them by four spaces.
 
 encode: Final = msgspec.json.Encoder().encode
-_JSON: Final = CIMultiDict({"Content-Type": "application/json; charset=utf-8"})
+_JSON: Final = {"Content-Type": "application/json; charset=utf-8"}
 
 
 def answer(
@@ -46,10 +45,7 @@ def answer_bytes(
     """Return a response with `body`, which is already encoded as JSON."""
     if "?" in request.raw_path and "pretty" in request.query:
         body = msgspec.json.format(body, indent=4)
-    fields = CIMultiDict(_JSON)
-    if headers is not None:
-        fields.update(headers)
-    return web.Response(body=body, status=status, headers=fields)
+    return web.Response(body=body, status=status, headers=_JSON if headers is None else {**_JSON, **headers})
 
 
 # ---- Errors as RFC 9457 problem documents: {type, title, status, detail, errors: [{field, message}]}.

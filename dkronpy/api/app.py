@@ -52,7 +52,7 @@ from dkronpy.api.owner_upkeep import OwnerUpkeep
 from dkronpy.api.period import PeriodRoutes
 from dkronpy.api.recipients import RecipientRoutes
 from dkronpy.api.refresh import RefreshRoutes
-from dkronpy.api.requests import MAX_BODY
+from dkronpy.api.requests import MAX_BODY, SAFE
 from dkronpy.api.restore import RestoreRoutes
 from dkronpy.api.runs import RunRoutes, TriggerRoutes
 from dkronpy.api.saved_views import SavedViewRoutes
@@ -168,7 +168,8 @@ def build(services: Services, job_json: JobJson) -> web.Application:
         response.headers["X-Whom"] = node
         if (since := services.stale_since()) is not None:
             response.headers["X-Stale-Since"] = rfc3339(since)
-        response.headers.extend(gate.sharing_headers(request))  # keeps an existing Vary header
+        if services.settings().cors_origin:
+            response.headers.extend(gate.sharing_headers(request))  # keeps an existing Vary header
 
     async def end_streams(_: web.Application) -> None:
         streams.close()
@@ -183,32 +184,34 @@ def _middleware(gate: Gate, callers: Callers, services: Services) -> Middleware:
 
     @web.middleware
     async def serve(request: web.Request, handler: Handler) -> web.StreamResponse:
-        ORIGIN.set(address_of(request, services.settings()))
-        rejection = await gate.rejection(request)
-        if rejection is not None:
-            response: web.StreamResponse = rejection.response()
-        else:
-            try:
-                need = required(request)
-                request[CALLER] = EVERYBODY if need is Need.NOTHING else callers.find(request)
+        settings = services.settings()
+        ORIGIN.set(address_of(request, settings))
+        if (rejection := await gate.rejection(request, settings)) is not None:
+            return rejection.response()
+        try:
+            need = required(request) if settings.demands_sign_in else Need.NOTHING
+            who = request[CALLER] = EVERYBODY if need is Need.NOTHING else callers.find(request)
+            if request.match_info.get("job") in mirror.hash_ids:
                 _use_current_name(request, mirror)
+            if who is not EVERYBODY:
                 check_access(request, need, mirror)
+            if request.method not in SAFE:
                 check_writable(request, services)
-                response = await handler(request)
-            except EXPECTED as error:
-                response = problem(error).response()
-                note_refusal(services.catalog.auditor, mirror, request, response.status)
-            except web.HTTPException as error:
-                response = gate.preflight(request) or await _unrouted(request, error)
-            except web.RequestPayloadError as error:
-                detail = " ".join(str(error).split())[:200]
-                response = Problem(400, f"the body does not match its headers: {detail}").response()
-            except Exception as error:
-                if isinstance(error, ConnectionResetError) and request.transport is None:
-                    return Problem(400, "the connection was closed during the request").response()
-                log.exception("a request failed", extra={"method": request.method, "path": _public_path(request)})
-                response = Problem(500, "the server failed to handle the request: see its log").response()
-        return response
+            return await handler(request)
+        except EXPECTED as error:
+            response = problem(error).response()
+            note_refusal(services.catalog.auditor, mirror, request, response.status)
+            return response
+        except web.HTTPException as error:
+            return gate.preflight(request) or await _unrouted(request, error)
+        except web.RequestPayloadError as error:
+            detail = " ".join(str(error).split())[:200]
+            return Problem(400, f"the body does not match its headers: {detail}").response()
+        except Exception as error:
+            if isinstance(error, ConnectionResetError) and request.transport is None:
+                return Problem(400, "the connection was closed during the request").response()
+            log.exception("a request failed", extra={"method": request.method, "path": _public_path(request)})
+            return Problem(500, "the server failed to handle the request: see its log").response()
 
     return serve
 
@@ -228,7 +231,7 @@ def _use_current_name(request: web.Request, mirror: Mirror) -> None:
     would tell its name."""
     path = request.match_info
     creates = request.method == "PUT" and len(path) == 1
-    if "job" in path and not creates:
+    if not creates:
         stored = find_job(mirror, path["job"])
         if stored is not None and caller(request).access.allows(Need.VIEW, stored.value.name, stored.value):
             path["job"] = stored.value.name

@@ -21,6 +21,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 from dkronpy.api.answers import Problem
 from dkronpy.api.external_runs import is_ping
 from dkronpy.api.links import is_use
+from dkronpy.api.requests import SAFE
 from dkronpy.api.senders import comes_from, peer
 from dkronpy.api.sign_in.routes import BROWSED
 from dkronpy.config import Settings
@@ -42,7 +43,6 @@ LOOKUP: Final = 5.0
 """Seconds that the resolver has to find the machine's full name."""
 _PRIVATE_NAME: Final = re.compile(r"[a-z0-9_-]+|(?:[a-z0-9_-]+\.)+(?:svc|internal|local|lan|home\.arpa)")
 """The names that nobody can register: those without a dot, and those in the domains of private networks."""
-_SAFE: Final = frozenset({"GET", "HEAD"})
 _ALLOWED: Final = {
     "Access-Control-Allow-Methods": "GET, HEAD, POST, PUT, PATCH, DELETE",
     "Access-Control-Allow-Headers": (
@@ -65,22 +65,21 @@ class Gate:
         self._hosts: dict[str, bool] = {}
         self._machine: asyncio.Task[frozenset[str]] | None = None
 
-    async def rejection(self, request: web.Request) -> Problem | None:
-        """Return why the request is rejected; None if it is admitted."""
-        settings = self._settings()
+    async def rejection(self, request: web.Request, settings: Settings) -> Problem | None:
+        """Return why the request is rejected; None if it is admitted.
+
+        Pings always are: other sites can't guess their paths, and hosts may use any name of this one."""
         if settings is not self._known:
             self._known = settings
             self._hosts = {}
             self._machine = None
-        if is_ping(request):  # other sites can't guess its path, and hosts may use any name of this one
-            return None
         headers = request.headers
         host = headers.get("Host", "")  # browsers always send one
         if host and not self._hosts.get(host):
             # Over TLS, browsers check the certificate, which other sites lack. A page that points its own host name
             # here has no token and no cookie, but a proxy may sign it in.
             secret = settings.demands_sign_in and not comes_from(request, settings.auth_proxy_from)
-            if not (secret or request.secure or await self._is_ours(host, settings)):
+            if not (secret or request.secure or is_ping(request) or await self._is_ours(host, settings)):
                 return Problem(
                     421,
                     f"this node does not serve the host {host[:100]!r}: if that name is yours, start the server with "
@@ -88,9 +87,9 @@ class Gate:
                 )
         origin = headers.get("Origin")
         if origin is not None:
-            if not (is_own_page(request, settings) or self.shared(origin)):
+            if not (is_own_page(request, settings) or self.shared(origin) or is_ping(request)):
                 return Problem(403, f"pages of {origin[:100]!r} may not use this API: allow them with --cors-origin")
-        elif headers.get("Sec-Fetch-Site") == "cross-site" and not _follows_link(request):
+        elif headers.get("Sec-Fetch-Site") == "cross-site" and not (_follows_link(request) or is_ping(request)):
             return Problem(403, "pages of other sites may not use this API: allow them with --cors-origin")
         return None
 
@@ -100,9 +99,7 @@ class Gate:
         return origin is not None and bool(allowed) and ("*" in allowed or origin.lower() in allowed)
 
     def sharing_headers(self, request: web.Request) -> Mapping[str, str]:
-        """Return the CORS headers of the response; none if cross-origin requests are disabled."""
-        if not self._settings().cors_origin:
-            return {}
+        """Return the CORS headers of the response, if `--cors-origin` is set."""
         origin = request.headers.get("Origin")
         if origin is None or not self.shared(origin):
             return {"Vary": "Origin"}
@@ -179,13 +176,13 @@ def is_own_page(request: web.Request, settings: Settings) -> bool:
         ours = f"{public.scheme}://{public.netloc}".lower()
         return same_origin(origin, request.headers.get("Host", "")) or origin.lower() == ours
     site = request.headers.get("Sec-Fetch-Site")
-    return request.method in _SAFE if site is None else site in ("same-origin", "none")
+    return request.method in SAFE if site is None else site in ("same-origin", "none")
 
 
 def _follows_link(request: web.Request) -> bool:
     """Whether a user follows a link on another site to the dashboard or to the page of a signed link, or comes back
     from the identity provider. That is safe, because the other site can't read the response."""
-    shows = is_dashboard(request) or request.path in BROWSED or (is_use(request) and request.method in _SAFE)
+    shows = is_dashboard(request) or request.path in BROWSED or (is_use(request) and request.method in SAFE)
     return shows and request.headers.get("Sec-Fetch-Mode") == "navigate"
 
 

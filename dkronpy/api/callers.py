@@ -5,6 +5,7 @@ from __future__ import annotations
 import hmac
 import logging
 from collections.abc import Iterable
+from functools import lru_cache
 from typing import Final
 
 from aiohttp import web
@@ -15,7 +16,7 @@ from dkronpy.api.auth import is_own_page
 from dkronpy.api.context import Services
 from dkronpy.api.external_runs import is_ping
 from dkronpy.api.links import is_use
-from dkronpy.api.requests import subject_of
+from dkronpy.api.requests import SAFE, subject_of
 from dkronpy.api.senders import address_of
 from dkronpy.api.sign_in.people import Person, by_cookie, by_proxy, is_in
 from dkronpy.catalog.accounts import all_roles
@@ -32,6 +33,8 @@ log = logging.getLogger(__name__)
 # ---- Finds out who sent a request, and what their roles are.
 
 _ACCESS: Final = {Scope.READ: READING, Scope.WRITE: EVERYTHING}
+_REMEMBERED: Final = 4096
+"""For how many combinations of roles and groups the rights are kept."""
 
 
 class Callers:
@@ -46,6 +49,9 @@ class Callers:
         self._now = services.now
         self._accesses: dict[frozenset[str], Access] = {}
         """By the names of the roles."""
+        self._decided = lru_cache(_REMEMBERED)(self._decide)
+        """Until a role changes."""
+        self._mirror.subscribe(lambda _: self._decided.cache_clear(), self._mirror.keys.role)
         self._missing: set[str] = set()
         """Roles that don't exist, and that the log names."""
 
@@ -64,7 +70,8 @@ class Callers:
                 f"{first} as 'Authorization: Bearer TOKEN'",
                 headers={"WWW-Authenticate": 'Bearer realm="dkron"'},
             )
-        return self._of_file(secret.strip()) or self._of_store(secret.strip(), address_of(request, self._settings()))
+        digest = digest_of(secret.strip())
+        return self._of_file(digest) or self._of_store(digest, address_of(request, self._settings()))
 
     def admits(self, request: web.Request) -> bool:
         """Whether a request that was let in still would be, and with the same rights."""
@@ -89,18 +96,17 @@ class Callers:
         admins, groups = self._settings().sign_in_admins, person.all_groups
         return self.access_of(["admin"] if any(is_in(group, admins) for group in groups) else [], groups)
 
-    def _of_file(self, secret: str) -> Caller | None:
+    def _of_file(self, digest: str) -> Caller | None:
         """Return who has this token of the token file."""
-        digest = bytes.fromhex(digest_of(secret))
         found: Caller | None = None
         for token in self._settings().tokens:
-            if hmac.compare_digest(token.digest, digest):
-                found = Caller(token.name, _ACCESS[token.scope], via=Via.TOKEN_FILE, digest=digest.hex())
+            if hmac.compare_digest(token.digest.hex(), digest):
+                found = Caller(token.name, _ACCESS[token.scope], via=Via.TOKEN_FILE, digest=digest)
         return found
 
-    def _of_store(self, secret: str, address: str) -> Caller:
+    def _of_store(self, digest: str, address: str) -> Caller:
         """Return who has this token, which an administrator made, and note its use. Raises Problem 401."""
-        found = self._tokens.find(secret)
+        found = self._tokens.find(digest)
         if found is None:
             raise _unusable("the token is not known: check it, or ask an operator for another one")
         name, token = found
@@ -116,9 +122,11 @@ class Callers:
     def access_of(self, roles: Iterable[str], groups: Iterable[str] = ()) -> Access:
         """Return what somebody may do who has these roles, and is in these groups of the identity provider. It is the
         same object until one of the roles changes."""
+        return self._decided(tuple(roles), tuple(groups))
+
+    def _decide(self, given: tuple[str, ...], member_of: tuple[str, ...]) -> Access:
         known = all_roles(self._mirror)
-        given, member_of = {*roles}, tuple(groups)
-        for name in given - known.keys() - self._missing:
+        for name in {*given} - known.keys() - self._missing:
             self._missing.add(name)
             log.warning("there is no role %r, so it allows nothing: create it with dkron role create", name)
         names = frozenset(
@@ -139,7 +147,6 @@ def _unusable(detail: str) -> Problem:
 
 # ---- Records requests that were refused.
 
-_SAFE: Final = frozenset({"GET", "HEAD"})
 _KINDS: Final = {
     "calendars": (ObjectKind.CALENDAR, "calendar"),
     "channels": (ObjectKind.CHANNEL, "channel"),
@@ -182,7 +189,7 @@ def note_refusal(acts: Auditor, mirror: Mirror, request: web.Request, status: in
 
 
 def _is_refusal(mirror: Mirror, request: web.Request, status: int) -> bool:
-    changes = request.method not in _SAFE
+    changes = request.method not in SAFE
     match status:
         case 401:  # without a token, somebody has yet to sign in
             return changes or "Authorization" in request.headers

@@ -161,12 +161,14 @@ class Context:
 
     def jobs(self, request: web.Request) -> list[Versioned[Job]]:
         """Return the jobs that the request's caller may see, sorted by name."""
-        jobs, visibility = self.job_json.jobs(), self.visibility(request)
-        return jobs if visibility.unlimited else [job for job in jobs if job.value.name in visibility.jobs]
+        return self.job_json.jobs(self.visibility(request))
 
     def job_body(self, request: web.Request, job: Versioned[Job]) -> bytes:
         """Return the JSON of a job as the request's caller may see it."""
-        return self.job_json.body(job, self.visibility(request).hidden_relatives(job.value.name))
+        name = job.value.name
+        if not job.value.parents and name not in self.services.mirror.dependents:  # true for most jobs
+            return self.job_json.body(job)
+        return self.job_json.body(job, self.visibility(request).hidden_relatives(name))
 
     def member(self, request: web.Request) -> Member:
         """Return the node that the request's path names. Raises Problem 404."""

@@ -94,7 +94,8 @@ def checked_job(
         yield from reference_errors(job, calendars, channels)
         if secrets is not None:
             yield from ((field, no_secret(name)) for field, name in used_by(job) if name not in secrets)
-        yield from ((error.field, str(error)) for error in parents(job))
+        if job.parents:
+            yield from ((error.field, str(error)) for error in parents(job))
         if job.shadow and not (old is not None and old.shadow) and (names := servers_before_shadows(members())):
             yield "shadow", f"servers of an earlier release don't know shadows: upgrade {', '.join(names)} first"
         if not restoring and (option := later_option(job.executor, job.executor_config)):

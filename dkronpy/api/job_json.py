@@ -22,6 +22,8 @@ from dkronpy.schedule import Schedule
 
 MAX_KEPT: Final = 20_000
 """How many jobs are cached."""
+_LISTS: Final = 16
+"""For how many sets of roles the array of all jobs is cached."""
 _SLICE: Final = 500
 """How many jobs are handled before other tasks get a turn."""
 _Item = TypeVar("_Item")
@@ -49,8 +51,8 @@ class JobJson:
         self._views: dict[str, _View] = {}
         self._texts: dict[str, str] = {}
         self._names: list[str] | None = None
-        self._all: bytes | None = None
-        self._all_until = 0
+        self._lists: dict[Visibility | None, tuple[int, bytes]] = {}
+        """The array of all jobs that callers see, and until when (ns) it is up to date. None: those who see all."""
         self.version = 0
         """Increases whenever the JSON of a job changes."""
         self.exclusions = self._read_calendars()
@@ -62,7 +64,7 @@ class JobJson:
         silences = self._silences
         if silences is None or (silences.until is not None and silences.until <= self._now()):
             silences = self._silences = ActiveSilences(self._mirror.silences, self._now())
-            self._all = None
+            self._lists.clear()
             self.version += 1
             for view in self._views.values():
                 view.body = None
@@ -117,12 +119,12 @@ class JobJson:
         jobs = (stored for stored in self.jobs() if not stored.value.shadow)
         return [(next, stored.value.name) async for stored in unhurried(jobs) if (next := self.next(stored))]
 
-    def jobs(self) -> list[Versioned[Job]]:
-        """Return all jobs, sorted by name."""
+    def jobs(self, visibility: Visibility | None = None) -> list[Versioned[Job]]:
+        """Return all jobs, or those that are visible, sorted by name."""
         if self._names is None:
             self._names = sorted(self._mirror.jobs)
-        jobs = self._mirror.jobs
-        return [jobs[name] for name in self._names]
+        jobs = self._mirror.jobs if visibility is None else visibility.jobs
+        return [jobs[name] for name in self._names if name in jobs]
 
     def text(self, job: Job) -> str:
         """Return what a search for words looks at, in lower case."""
@@ -141,16 +143,20 @@ class JobJson:
 
         return b"[" + b",".join([body(stored) async for stored in unhurried(jobs)]) + b"]"
 
-    async def all(self) -> bytes:
-        """Return a JSON array of all jobs, sorted by name."""
+    async def all(self, visibility: Visibility) -> bytes:
+        """Return a JSON array of all jobs that are visible, sorted by name."""
         self.silences()
-        if self._all is not None and self._now() < self._all_until:
-            return self._all
-        version = self.version
-        body = await self.array(self.jobs())
-        if version == self.version and len(self._mirror.jobs) <= MAX_KEPT:
-            self._all = body
-            self._all_until = min((view.until for view in self._views.values()), default=NEVER)
+        limited = None if visibility.unlimited else visibility
+        until, body = self._lists.get(limited, (0, b""))
+        if self._now() < until:
+            return body
+        version, jobs = self.version, self.jobs(visibility)
+        body = await self.array(jobs, limited)
+        views = [self._views.get(stored.value.name) for stored in jobs]
+        if version == self.version and all(views):
+            if len(self._lists) >= _LISTS:
+                self._lists.clear()
+            self._lists[limited] = min((view.until for view in views if view), default=NEVER), body
         return body
 
     def _view(self, stored: Versioned[Job]) -> _View:
@@ -201,7 +207,7 @@ class JobJson:
                     continue
             for name in jobs_below(self._mirror, change):
                 self._stale(name)
-            self._all = None
+            self._lists.clear()
             self.version += 1
 
     def _read_calendars(self) -> Exclusions:

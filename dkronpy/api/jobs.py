@@ -83,9 +83,9 @@ class JobRoutes:
     @needs(Need.VIEW)
     async def all(self, request: web.Request) -> web.Response:
         visibility = self._context.visibility(request)
-        if visibility.unlimited and "?" not in request.raw_path:
-            body = await self._job_json.all()
-            return answer_bytes(request, body, headers={"X-Total-Count": str(len(self._mirror.jobs))})
+        if "?" not in request.raw_path:
+            count = len(visibility.jobs)
+            return answer_bytes(request, await self._job_json.all(visibility), headers={"X-Total-Count": str(count)})
         jobs = selected(request, self._context)
         if "by" in request.query or "folder" in request.query:
             folders = folders_by(request.query.get("by", ""), visibility.jobs)

@@ -19,6 +19,8 @@ from dkronpy.web import routes
 
 MAX_BODY: Final = 1 << 20
 """The most bytes in a request's body. Restores and imports have their own limits."""
+SAFE: Final = frozenset({"GET", "HEAD"})
+"""The methods that change nothing."""
 _DECODER: Final = msgspec.json.Decoder(float_hook=Number)
 _ESCAPE: Final = re.compile(r"\\(?:ud[89ab]..\\ud[c-f]..|(?P<half>ud[89a-f][0-9a-f]{2})|.)", re.IGNORECASE)
 """An escape in a JSON string. `half` is a surrogate without its partner."""

@@ -19,7 +19,7 @@ _LONGEST: Final = 100
 
 def comes_from(request: web.Request, networks: Sequence[IPv4Network | IPv6Network]) -> bool:
     """Whether the other end of the request's connection is in one of these networks."""
-    return _is_in(peer(request), networks)
+    return bool(networks) and _is_in(peer(request), networks)
 
 
 def peer(request: web.Request) -> _Address | None:
@@ -34,7 +34,7 @@ def address_of(request: web.Request, settings: Settings) -> str:
     has added it is trusted: the sender may have written all others."""
     address, text = _read(request.remote or "")
     trusted = settings.trusted_proxies
-    if not (_is_in(address, trusted) or _is_in(address, settings.auth_proxy_from)):
+    if not (proxies := trusted + settings.auth_proxy_from) or not _is_in(address, proxies):
         return text
     for entry in reversed(",".join(request.headers.getall("X-Forwarded-For", ())).split(",")):
         address, named = _read(entry.strip()[:_LONGEST])
@@ -45,7 +45,7 @@ def address_of(request: web.Request, settings: Settings) -> str:
 
 
 def _is_in(address: _Address | None, networks: Sequence[IPv4Network | IPv6Network]) -> bool:
-    return bool(networks) and address is not None and any(address in network for network in networks)
+    return address is not None and any(address in network for network in networks)
 
 
 @lru_cache(maxsize=4096)

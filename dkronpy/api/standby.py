@@ -34,9 +34,9 @@ _LOCAL: Final = re.compile(r"/executions|/records/|^DELETE .*/backfill$")
 
 
 def check_writable(request: web.Request, services: Services) -> None:
-    """Raise Problem 409 if the request belongs to the cluster that schedules, and this one stands by."""
+    """Raise Problem 409 if this change belongs to the cluster that schedules, and this one stands by."""
     resource = request.match_info.route.resource
-    if request.method in ("GET", "HEAD") or not services.mirror.dormant or resource is None:
+    if not services.mirror.dormant or resource is None:
         return
     path = resource.canonical
     if subject_of(path) in _COPIED and not _LOCAL.search(f"{request.method} {path}"):

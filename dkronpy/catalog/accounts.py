@@ -144,11 +144,11 @@ class Tokens(NamedRecords[TokenRecord]):
     def _changed(self, _: Sequence[Change]) -> None:
         self._names = None
 
-    def find(self, text: str) -> tuple[str, TokenRecord] | None:
-        """Return the name and the record of a token, which may have expired."""
+    def find(self, digest: str) -> tuple[str, TokenRecord] | None:
+        """Return the name and the record of the token with this digest, which may have expired."""
         if self._names is None:
             self._names = {token.value.digest: name for name, token in self._mirror.tokens.items()}
-        name = self._names.get(digest_of(text))
+        name = self._names.get(digest)
         return None if name is None else (name, self._mirror.tokens[name].value)
 
     async def create(self, name: str, roles: Sequence[str], expires: int, *, by: str) -> tuple[str, TokenRecord]:

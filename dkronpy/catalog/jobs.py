@@ -254,6 +254,8 @@ class Jobs(Writer):
 
     def _check_parents(self, job: Job) -> list[Guard]:
         """Check the job's parents. Return guards that keep its ancestors as they are."""
+        if not job.parents:
+            return []
         for error in parent_errors(self._mirror, job):
             raise error
         jobs = self._mirror.jobs

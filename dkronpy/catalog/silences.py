@@ -58,6 +58,8 @@ class ActiveSilences:
 
     def of(self, job: str, state: JobState) -> str:
         """Return the id of a silence that covers a job, a taken one first; "" if none does."""
+        if not (self._others or job in self._of_job):  # true for most jobs
+            return ""
         outage = state.outage
         nodes = () if outage is None or outage.ended else outage.where
         candidates = self._of_job.get(job, {}) | (self._others if is_named(job, self._patterns) else {})

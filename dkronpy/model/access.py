@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
-from fnmatch import fnmatchcase
+from fnmatch import translate
+from functools import lru_cache
 from typing import Annotated, Final
 
 from msgspec.structs import replace
@@ -48,6 +50,7 @@ OF_JOB: Final = (Need.VIEW, Need.OUTPUT, Need.RUN, Need.EDIT)
 """What somebody may do with one job."""
 OF_ALL: Final = (Need.VIEW_ALL, Need.EDIT_ALL, Need.ADMIN)
 """What only a role for all jobs can allow."""
+_OF_ANYBODY: Final = frozenset({Need.NOTHING, Need.SIGN_IN})
 
 
 class Level(StrEnum):
@@ -151,7 +154,12 @@ class Role(Document, frozen=True, gc=False, omit_defaults=True):
 
 def fits(text: str, patterns: Iterable[str]) -> bool:
     """Whether one of the patterns describes the whole text. Only `*` and `?` have a meaning in them."""
-    return any(fnmatchcase(text, pattern.replace("[", "[[]")) for pattern in patterns)
+    return _matcher(tuple(patterns))(text) is not None
+
+
+@lru_cache(maxsize=4096)
+def _matcher(patterns: tuple[str, ...]) -> Callable[[str], re.Match[str] | None]:
+    return re.compile("|".join(translate(pattern.replace("[", "[[]")) for pattern in patterns) or "(?!)").match
 
 
 @dataclass(frozen=True, slots=True, eq=False, weakref_slot=True)
@@ -159,19 +167,26 @@ class Access:
     """The roles of somebody who is signed in. Compared by identity, so that results can be cached."""
 
     roles: tuple[Role, ...]
+    _granting: Mapping[Need, tuple[Role, ...]] = field(init=False, repr=False)
+    """The roles that allow something for the jobs that they cover."""
     _everywhere: frozenset[Need] = field(init=False, repr=False)
     """What roles for all jobs allow. Most callers have one, and each request asks several times."""
 
     def __post_init__(self) -> None:
-        granted = frozenset(need for role in self.roles if role.for_all for need in Need if role.grants(need))
-        object.__setattr__(self, "_everywhere", granted)
+        granting = {need: tuple(role for role in self.roles if role.grants(need)) for need in Need}
+        everywhere = frozenset(need for need, roles in granting.items() if any(role.for_all for role in roles))
+        object.__setattr__(self, "_granting", granting)
+        object.__setattr__(self, "_everywhere", everywhere)
 
     def allows(self, need: Need, name: str = "", job: Job | None = None) -> bool:
         """Whether a role allows this with the job of that name (`job` is its definition, if it exists), or without a
         name, with any job."""
-        if need in self._everywhere or need in (Need.NOTHING, Need.SIGN_IN):
+        if need in self._everywhere or need in _OF_ANYBODY:
             return True
-        return any(role.grants(need) and (not name or role.covers(name, job)) for role in self.roles)
+        for role in self._granting[need]:  # noqa: SIM110 - faster than a generator
+            if not name or role.covers(name, job):
+                return True
+        return False
 
     def allows_all(self, need: Need) -> bool:
         """Whether a role allows this with every job."""
