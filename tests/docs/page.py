@@ -195,8 +195,9 @@ def _state(pid: int) -> str:
 
 
 def _own_network() -> list[str]:
-    """Return the prefix that runs a command with its own loopback, or nothing if this machine doesn't permit it."""
-    for options in (["--net"], ["--net", "--map-root-user"]):
+    """Return the prefix that runs a command with its own loopback, and for root with its own mounts. Return nothing if
+    this machine doesn't permit it."""
+    for options in (["--net", "--mount"], ["--net", "--map-root-user"]):
         prefix = ["unshare", *options, "sh", "-c", 'PATH=$PATH:/usr/sbin:/sbin; ip link set lo up; exec "$@"', "sh"]
         with suppress(FileNotFoundError):
             if subprocess.run([*prefix, "true"], capture_output=True, check=False).returncode == 0:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
 import sys
@@ -16,9 +17,11 @@ PAGES = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").r
 
 
 def _with_needs(page: Path) -> object:
-    """Return the page as a parameter, marked with the programs that it needs."""
-    programs = " ".join(re.findall(r"<!-- needs: (.*) -->", page.read_text())).split()
-    return pytest.param(page, marks=pytest.mark.needs(*programs), id=str(page.relative_to(ROOT)))
+    """Return the page as a parameter, marked with the programs and rights that it needs."""
+    text = page.read_text()
+    programs = " ".join(re.findall(r"<!-- needs: (.*) -->", text)).split()
+    root = pytest.mark.skipif("<!-- as root -->" in text and os.geteuid() != 0, reason="its reader is root")
+    return pytest.param(page, marks=[pytest.mark.needs(*programs), root], id=str(page.relative_to(ROOT)))
 
 
 @pytest.mark.timeout(600)
