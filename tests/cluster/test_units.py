@@ -40,7 +40,8 @@ install -d -m 700 -o team-a -g team-a /var/team-a
 install -d -m 700 -o team-b -g team-b /var/team-b
 install -d -m 750 -g reports /var/reports
 install -m 700 -o team-a /bin/pwd /var/team-a/where
-install -d /opt/dkron/bin
+install -d /opt/dkron/bin /var/drive
+mount -t proc proc /var/drive  # the runner takes it for a network drive
 printf '#!/bin/sh\\nexec {sys.executable} -P -m dkronpy "$@"\\n' >/opt/dkron/bin/dkron
 chmod 755 /opt/dkron/bin/dkron
 install -m 4755 /usr/bin/setpriv /opt/like-sudo
@@ -150,6 +151,8 @@ def test_a_job_reaches_what_its_user_can_reach(machine: Machine) -> None:
     assert machine.output("home", "./where", shell="false", cwd="/var/team-a", su="team-a") == "/var/team-a\n"
     on_path = {"shell": "false", "env": "PATH=/var/team-a", "cwd": "/var/reports"}
     assert machine.output("path", "where", su="team-a", **on_path) == "/var/reports\n"
+    remote = machine.output("remote", "pwd; id -un; cat self/status", cwd="/var/drive", su="team-a")
+    assert (remote.split()[:2], capabilities(remote)) == (["/var/drive", "team-a"], NO_CAPABILITIES)
     for name, cwd in {"foreign": "/var/team-b", "data": "/var/lib/dkron"}.items():
         error = machine.run(name, "true", cwd=cwd, su="team-a")["error"]
         assert error == f"cwd: can't change to '{cwd}': Permission denied"
