@@ -3780,6 +3780,11 @@ paths:
       description: |
         Jobs that don't differ are not written. Unlike other routes, this one rejects unknown fields at every level. The fields that
         `GET /v1/jobs` adds to a job are ignored. A dry run also works with a token that only allows reading.
+      parameters:
+        - name: preview
+          in: query
+          schema: {type: boolean}
+          description: In a dry run, don't record the jobs that roles refuse. For forms that check a job while it is typed.
       requestBody:
         required: true
         content:

@@ -20,13 +20,14 @@ from dkronpy.api.context import Context
 from dkronpy.api.definitions import MAX_BODY, MAX_ERRORS, batches, checked_job, name_in, warnings_of
 from dkronpy.api.job_json import unhurried
 from dkronpy.api.placement import refusal_warnings
-from dkronpy.api.requests import decode, read_body
+from dkronpy.api.requests import decode, present, read_body
 from dkronpy.api.schedules import FireShape, next_fires
 from dkronpy.api.secrets import check_covered
 from dkronpy.api.shapes import JOB_FIELDS
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.catalog.writing import EditConflict, JobError, Owned
 from dkronpy.model.access import Need
+from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.calendar import Calendar, CalendarRecord, CalendarRevision
 from dkronpy.model.document import differences
 from dkronpy.model.fields import SpecError, validated
@@ -87,6 +88,8 @@ class _Plan:
     warnings: list[FieldError]
     action: _Action
     problem: str = ""
+    forbidden: bool = False
+    """Whether it is refused because of the caller's roles."""
 
 
 class ApplyRoutes:
@@ -94,6 +97,7 @@ class ApplyRoutes:
         self._context = context
         self._mirror = context.services.mirror
         self._jobs = context.services.catalog.jobs
+        self._auditor = context.services.catalog.auditor
         self._now = context.services.now
 
     def routes(self) -> list[web.RouteDef]:
@@ -122,6 +126,10 @@ class ApplyRoutes:
         )
         checked, parts = await checked_jobs(self._context, visibility, wanted.jobs, calendars, channels, secrets)
         plans = {name: self._plan(*each, visibility) async for name, each in unhurried(checked.items(), _AT_ONCE)}
+        # Other dry runs count, because commands begin with one and end if it fails.
+        if not (wanted.dry_run and present(request, "preview")):
+            for name in (name for name, plan in plans.items() if plan.forbidden):
+                self._auditor.note(by(request), Action.REFUSED, ObjectKind.JOB, name, "POST /v1/apply")
         exclusions = await with_calendars(self._context, wanted.calendars) if wanted.dry_run else None
         response = web.StreamResponse(headers={"Content-Type": "application/json; charset=utf-8"})
         await response.prepare(request)
@@ -147,7 +155,7 @@ class ApplyRoutes:
         if action != "unchanged" and visibility.access.allows(Need.EDIT):
             errors = self._context.surroundings_of(visibility).refusals(None if stored is None else stored.value, job)
             if errors:
-                action, why = "refused", str(SpecError([*errors]))
+                return _Plan(job, current, warnings, "refused", str(SpecError([*errors])), forbidden=True)
         return _Plan(job, current, warnings, action, why)
 
     async def _write(self, plans: Sequence[_Plan], who: str, failure: str) -> str:

@@ -192,6 +192,23 @@ def _refusals(node: ApiNode) -> int:
     return sum(not held.value.allowed for held in node.mirror.activity.values())
 
 
+async def test_jobs_that_apply_refuses_are_recorded(signed_in: SignedIn) -> None:
+    await signed_in.role("shop", level="editor", jobs=["shop-*"])
+    shop, node = await signed_in.token("shop", "shop"), signed_in.node
+    for name, dry_run, query in (
+        ("typed", True, "?preview=true"), ("checked", True, ""), ("written", False, "?preview=true"),
+    ):  # fmt: skip
+        jobs = [{"name": each, "executor": "external"} for each in (name, "shop-a")]
+        async with shop.post(f"/v1/apply{query}", json={"jobs": jobs, "dry_run": dry_run}) as response:
+            assert [row["action"] for row in await response.json()] == ["refused", "created"]
+
+    def refused() -> set[tuple[str, str]]:
+        return {(act.value.by, act.value.name) for act in node.mirror.activity.values() if not act.value.allowed}
+
+    await recorded(node, lambda: ("shop", "written") in refused())
+    assert refused() == {("shop", "checked"), ("shop", "written")}
+
+
 async def test_callers_see_the_acts_on_their_jobs(signed_in: SignedIn) -> None:
     admin = signed_in.admin
     await signed_in.role("shop", level="editor", jobs=["shop-*"])

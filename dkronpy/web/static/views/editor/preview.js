@@ -80,7 +80,7 @@ export function useCommandWarnings({ name, executor, executor_config: config }, 
   const complete = needed?.every((option) => String(config?.[option] ?? '').trim());
   const job = { name: NAME.test(name ?? '') ? name : 'job', schedule: '@manually', executor, executor_config: config };
   const asked = useSettled(complete ? JSON.stringify({ jobs: [job], dry_run: true }) : '');
-  const { data, error } = useLoad((signal) => (asked ? post('apply', JSON.parse(asked), { signal }) : Promise.resolve([])), [asked]);
+  const { data, error } = useLoad((signal) => (asked ? post('apply', JSON.parse(asked), { query: { preview: true }, signal }) : Promise.resolve([])), [asked]);
   return (!error && data?.[0]?.warnings) || [];
 }
 
