@@ -12,6 +12,7 @@ from dkronpy.model.activity import MAX_DETAIL, Action, AuditEntry, ObjectKind, c
 from dkronpy.model.differences import MASK, Concealed, FieldValues, by_path, concealed, differences
 from dkronpy.model.environment import parse_environment
 from dkronpy.model.job import Edit, Job
+from dkronpy.model.passwords import contains_password, is_password
 from dkronpy.model.units import SECOND
 
 _WRITES: Final = frozenset(
@@ -52,17 +53,24 @@ def _is_about(act: AuditEntry, old: Job | None, edit: Edit) -> bool:
 def _values(job: Job, before: Job | None = None) -> FieldValues:
     """Return a job's fields by their paths, with its secrets and the values of its variables concealed."""
     document = job.document(before)
-    values = dict(by_path(document))
-    if text := values.pop("executor_config.env", ""):
-        values["executor_config.env"] = _variables(text)
-    if headers := values.get("executor_config.headers"):
-        values["executor_config.headers"] = Concealed(headers)
+    stored = dict(by_path({"executor_config": job.executor_config, "processors": job.processors}))
+    values = {path: _guarded(path, stored.get(path, shown), shown) for path, shown in by_path(document)}
     schedules, parameters = document["schedules"], document["parameters"]
     if schedules:
         values["schedules"] = Concealed(schedules, [{**e, "env": dict.fromkeys(e["env"], MASK)} for e in schedules])
     if parameters:
         values["parameters"] = Concealed(parameters, [{**p, "default": p["default"] and MASK} for p in parameters])
     return values
+
+
+def _guarded(path: str, value: Any, shown: Any) -> Any:
+    """Conceal what answers don't show, variables, headers, and texts that seem to contain a password."""
+    if not (value and isinstance(value, str)):
+        return value
+    if path == "executor_config.env":
+        return _variables(value)
+    secret = value != shown or path == "executor_config.headers" or is_password(path, value) or contains_password(value)
+    return Concealed(value) if secret else value
 
 
 def _variables(text: str) -> Any:

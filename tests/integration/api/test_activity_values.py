@@ -5,9 +5,11 @@ from __future__ import annotations
 from typing import Any
 
 import msgspec
+import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.catalog.keys import encode
+from dkronpy.executors.found import installed
 from dkronpy.store.contract import Delete, Put
 from tests.integration.api.conftest import SECOND, events, job
 from tests.support.api_node import ApiNode
@@ -142,6 +144,39 @@ async def test_the_values_of_jobs_come_from_their_versions(node: ApiNode, api: T
     }
     assert changed == {"owner": ("", "Shop"), "executor_config.env.TOKEN": ("***", "***")}
     assert disabled == {"disabled": (False, True)}
+
+
+def _job_with(where: str, secret: str) -> dict[str, Any]:
+    url = {"url": "https://a.example", "method": "GET"}
+    jobs: dict[str, dict[str, Any]] = {
+        "executor_config.password": {
+            "executor": "ssh",
+            "executor_config": {"host": "db1", "command": "date", "password": secret},
+        },
+        "executor_config.url": {"executor": "http", "executor_config": {**url, "url": f"https://a:{secret}@a.example"}},
+        "executor_config.headers": {"executor": "http", "executor_config": {**url, "headers": f'["A: {secret}"]'}},
+        "executor_config.command": {"executor_config": {"command": f"backup --password={secret}"}},
+        "metadata.token": {"metadata": {"token": secret}},
+        "schedules": {"schedules": [{"schedule": "@daily", "env": {"A": secret}}]},
+        "parameters": {"parameters": [{"name": "A", "default": secret}]},
+    }
+    return job("a", **jobs[where])
+
+
+@pytest.mark.parametrize(
+    "field",
+    [
+        *(f"executor_config.{option}" for option in ("password", "url", "headers", "command")),
+        *("metadata.token", "schedules", "parameters"),
+    ],
+)
+async def test_the_secrets_of_jobs_are_only_said_to_change(node: ApiNode, api: TestClient, field: str) -> None:
+    installed()
+    writes = [("PUT", "/v1/jobs/a", _job_with(field, secret)) for secret in ("hunter2", "hunter3")]
+    await _do(node, api, *writes, ("DELETE", "/v1/jobs/a", None))
+    created, changed, deleted = await _changes(api, job_values="true")
+    assert [*changed] == [field]
+    assert "hunter" not in repr((created, changed, deleted))
 
 
 async def test_acts_of_older_releases_find_their_versions(node: ApiNode, api: TestClient) -> None:
