@@ -33,7 +33,7 @@ def with_job_values(act: AuditEntry, edits: Sequence[Edit]) -> AuditEntry:
     edit, old = edits[index], edits[index - 1].job if index else None
     if not _is_about(act, old, edit):
         return act
-    before, after = (None if job is None else _values(job, old) for job in (old, edit.job))
+    before, after = (None if job is None else _values(job) for job in (old, edit.job))
     if before is None or after is None:
         before, after = (values and _without_defaults(values) for values in (before, after))
     changes, cut = differences(before, after)
@@ -50,9 +50,9 @@ def _is_about(act: AuditEntry, old: Job | None, edit: Edit) -> bool:
     return act.by == edit.by and act.at - edit.since < SECOND and act.detail in ("", fields)
 
 
-def _values(job: Job, before: Job | None = None) -> FieldValues:
+def _values(job: Job) -> FieldValues:
     """Return a job's fields by their paths, with its secrets and the values of its variables concealed."""
-    document = job.document(before)
+    document = job.document()
     stored = dict(by_path({"executor_config": job.executor_config, "processors": job.processors}))
     values = {path: _guarded(path, stored.get(path, shown), shown) for path, shown in by_path(document)}
     schedules, parameters = document["schedules"], document["parameters"]

@@ -14,6 +14,7 @@ from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.writing import JobError, JobNotFound, Writer, check_startable, guard
 from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.credentials import Link, LinkOwner, LinkSecret, is_signed, signature
+from dkronpy.model.differences import FieldValues, concealed
 from dkronpy.model.execution import Execution, Trigger, execution_id
 from dkronpy.model.job import Job
 from dkronpy.model.order import Key
@@ -213,7 +214,10 @@ class Links(Writer):
             key = self._keys.link(job, id)
             operations: list[Operation] = [Put(key, encode(link))]
             operations += [Delete(self._keys.link(job, other)) for other in old]
-            operations.append(self._audit(by, Action.CREATED, ObjectKind.LINK, job, detail=spec.description))
+            values = _link_values(id, link)
+            operations.append(
+                self._audit(by, Action.CREATED, ObjectKind.LINK, job, detail=link.description, new=values)
+            )
             guards = [guard(self._keys.job(job), current), Guard(key, 0)]
             if await self._commit(guards, operations, Deed(job, id)) is not None:
                 return id, link
@@ -226,11 +230,14 @@ class Links(Writer):
 
     async def revoke(self, job: str, id: str, *, by: str) -> Link | None:
         """Delete a link and return it as it was; None if there is none."""
+
+        def audit(old: Link | None, _: Link | None) -> Put:
+            assert old is not None, "only a change is audited"
+            values = _link_values(id, old)
+            return self._audit(by, Action.DELETED, ObjectKind.LINK, job, detail=old.description, old=values)
+
         old, new = await self._update(
-            self._keys.link,
-            (job, id),
-            lambda old: None if old is None or self._is_current(job, old) else old,
-            lambda old, _: self._audit(by, Action.DELETED, ObjectKind.LINK, job, detail=old.description if old else ""),
+            self._keys.link, (job, id), lambda old: None if old is None or self._is_current(job, old) else old, audit
         )
         return old if new is None else None
 
@@ -301,6 +308,12 @@ class Links(Writer):
             self._keys.link_secret, None, lambda old: old or LinkSecret(secrets.token_hex(32), self._now())
         )
         return secret
+
+
+def _link_values(id: str, link: Link) -> FieldValues:
+    """Return what acts keep of a link."""
+    expires = rfc3339(link.expires)
+    return {"id": id, "owner": link.by, "expires_at": expires, "once": link.once, "env": concealed(link.env)}
 
 
 def _trigger(id: str, link: Link, job: Job, now: int) -> TriggerRecord:

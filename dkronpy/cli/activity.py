@@ -98,6 +98,7 @@ _VALUES = Listing(
         Column("FIELD", lambda row: row["field"], whole=True),
         Column("OLD", lambda row: cell(row.get("old"))),
         Column("NEW", lambda row: cell(row.get("new"))),
+        Column("DETAIL", lambda row: "" if row["field"] else row["detail"], rank=2, least=12),
         Column("CUT", lambda row: "yes" if row.get("cut") else "", rank=1),
     ),
     VALUE_KEYS,

@@ -115,6 +115,21 @@ async def test_only_administrators_see_the_values_of_tokens(signed_in: SignedIn)
     assert await _changes(reader) == [{}, {}, {}, {}, {"max": (None, 2)}]
 
 
+async def test_a_link_can_be_followed_from_its_maker_to_its_end(signed_in: SignedIn) -> None:
+    node, admin = signed_in.node, signed_in.admin
+    await signed_in.job("a")
+    anna = await signed_in.token("anna", "editor")
+    async with anna.post("/v1/jobs/a/links", json={"env": {"A": "1"}}) as response:
+        link = await response.json()
+    await _do(node, admin, ("POST", link["path"], None), ("DELETE", f"/v1/jobs/a/links/{link['id']}", None))
+    values = {"id": link["id"], "owner": "anna", "expires_at": link["expires_at"], "once": False, "env.A": "***"}
+    created, _, deleted = await _changes(admin, kind="link")
+    assert created == {field: (None, value) for field, value in values.items()}
+    assert deleted == {field: (value, None) for field, value in values.items()}
+    (used,) = await _acts(admin, action="used")
+    assert (used["by"], used["detail"]) == (link["id"], "made by anna")
+
+
 # ---- jobs
 
 _SHELL = {"command": "date", "env": "KEPT=hunter2,TOKEN=hunter2"}
