@@ -153,7 +153,7 @@ async def test_differences_only_say_that_a_password_has_changed(node: ApiNode, a
     assert newest["changes"]["executor_config"]["new"]["password"] == CHANGED
     assert newest["job"]["executor_config"]["password"] == HIDDEN
     acts = await ask(api, "GET", "/v1/activity?job_values=true")
-    assert {"executor_config.password": {"old": HIDDEN, "new": CHANGED}} in [act["changes"] for act in acts]
+    assert {"executor_config.password": {"old": "***", "new": "***"}} in [act["changes"] for act in acts]
 
 
 async def test_an_earlier_version_comes_back_with_the_newest_password(node: ApiNode, api: TestClient) -> None:
