@@ -49,7 +49,8 @@ class SecretShape(msgspec.Struct, frozen=True):
 def check_covered(request: web.Request, name: str, need: Need) -> None:
     """Raise Problem 403 unless the caller's roles cover a secret of this name."""
     if not caller(request).access.allows(need, name):
-        raise Problem(403, f"your roles cover no secret of the name {name!r}: GET /v1/whoami lists them")
+        fix = "it must match the field jobs of one of them, which GET /v1/whoami lists"
+        raise Problem(403, f"your roles cover no secret of the name {name!r}: {fix}")
 
 
 class SecretRoutes:

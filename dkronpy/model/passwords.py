@@ -14,7 +14,8 @@ HINT: Final = re.compile(
 
 _WORD_BREAK: Final = re.compile(r"[\W_]+|(?<=[a-z0-9])(?=[A-Z])")
 _NAME: Final = re.compile(
-    r"(?:passw(?:or)?d|passphrase|secret|(?<!page )token|\b(?:ssh|db)?pass|\w pwd|\bcredentials?|\bauthorization|\bcookie"
+    r"(?:passw(?:or)?d|passphrase|secret|(?<!page )token|\b(?:ssh|db)?pass|\w pwd"
+    r"|\b(?:credentials?|authorization|cookie)"
     r"|\b(?:api|secret|private|access|auth|account|license|signing|encryption|master|subscription) ?key(?: base)?)$"
 )
 """The end of a name, with blanks between its words."""
