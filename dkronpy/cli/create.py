@@ -111,9 +111,8 @@ def add_commands_to(group: Subcommands) -> None:
 def create_job(context: Context, arguments: Namespace) -> Exit:
     name, executor = arguments.name, _executor(context, arguments.executor)
     files = SecretFiles(context, name)
-    types = {option["name"]: option["type"] for option in executor["options"]} if executor else {}
     job = _definition(
-        arguments, files.read("--option", arguments.option, types), files.read("--env", arguments.env, {})
+        arguments, files.read("--option", arguments.option, _types(executor)), files.read("--env", arguments.env, {})
     )
     exists = CommandError(f"job {name} already exists: change it with `dkron job edit {name}`")
     try:
@@ -156,6 +155,14 @@ def _executor(context: Context, name: str) -> Executor | None:
         return None if name == "shell" else context.client.executor(name)
     except NotFound:  # the check of the job says more
         return None
+
+
+def _types(executor: Executor | None) -> dict[str, str]:
+    """Return the types of an executor's options. Servers up to 0.2.0 call the key of ssh a text."""
+    if executor is None:
+        return {}
+    types: dict[str, str] = {option["name"]: option["type"] for option in executor["options"]}
+    return {**types, "key": "key"} if executor["name"] == "ssh" else types
 
 
 def _definition(arguments: Namespace, options: dict[str, str], env: dict[str, str]) -> dict[str, Any]:

@@ -61,7 +61,9 @@ def is_password(name: str, text: str) -> bool:
 def contains_password(text: str) -> bool:
     """Whether a text, such as a URL or a command, probably has one inside."""
     text = without_placeholders(text, "$")
-    if _KNOWN_TOKEN.search(text) or any("".join(login)[0] not in "$`<{*" for login in _LOGIN.findall(text)):
+    if _KNOWN_TOKEN.search(text):
+        return True
+    if any(login[login.lastindex or 0][0] not in "$`<{*" for login in _LOGIN.finditer(text)):
         return True
     return any(
         is_password(f"db {name}" if name.lower() == "pwd" else name or header, value or field or line)
