@@ -86,7 +86,7 @@ class People(SealedRecords[PersonRecord]):
     async def confirm(self, person: PersonRecord, refresh_token: str) -> PersonRecord | None:
         """Store that the provider still knows a person, and the token for the next question. Return as `amend`."""
         sealed = self._sealed(person.key, person.name, refresh_token)
-        return await self.amend(person, lambda old: replace(old, confirmed=self._now(), sealed=sealed))
+        return await self.amend(person, lambda old: replace(old, confirmed=self._now(), sealed=sealed, refused=False))
 
     async def amend(self, person: PersonRecord, change: Callable[[PersonRecord], PersonRecord]) -> PersonRecord | None:
         """Change a person's record and return it. Return None if they were forgotten or have signed in meanwhile."""
