@@ -89,3 +89,8 @@ def test_the_form_warns_of_a_plain_password_and_keeps_it_without_showing_it(dash
     browser.click("button", "Create")
     shows_error(browser, "executor_config.password", "write the value again")
     assert browser.refused(400) >= 1
+
+    request = {"method": "GET", "url": "https://app:hunter2@example.com/"}
+    server.call("PUT", "/v1/jobs/query", {**job, "executor": "http", "executor_config": request})
+    dashboard.open("/edit/query")
+    browser.find("#field-executor_config-url-warning", "dkron secret set query-url")
