@@ -72,10 +72,10 @@ class Machine:
         url = f"http://127.0.0.1:8080{path}"
         return json.loads(self.systemd.run("curl", "-sS", "--fail-with-body", "-X", method, url, *data))
 
-    def start(self, name: str, command: str, more: dict[str, Any] | None = None, **config: str) -> None:
+    def start(self, name: str, command: str, **config: str) -> None:
         config = {"command": command, "shell": "true", **config}
         job = {"name": name, "schedule": "@manually", "executor": "shell", "executor_config": config}
-        self.call("POST", "/v1/jobs", job | (more or {}))
+        self.call("POST", "/v1/jobs", job)
         self.call("POST", f"/v1/jobs/{name}/run")
 
     def ended(self, name: str) -> dict[str, Any]:
@@ -85,7 +85,7 @@ class Machine:
         return until(last, 60, f"{name} has ended")
 
     def run(self, name: str, command: str, **config: str) -> dict[str, Any]:
-        self.start(name, command, None, **config)
+        self.start(name, command, **config)
         return self.ended(name)
 
     def output(self, name: str, command: str, **config: str) -> str:
@@ -135,7 +135,9 @@ def test_a_job_runs_as_its_user_and_the_agent_does_not(machine: Machine) -> None
     ]
     assert machine.output("group", "id -gn", su="team-a:reports") == "reports\n"
     assert machine.sh("ps -o user= $(systemctl show --value -p MainPID dkron-server)") == "dkron"
-    assert "allow-su does not let jobs run as outsider" in machine.run("refused", "true", su="outsider")["error"]
+    machine.start("refused", "true", su="outsider")
+    (run,) = until(lambda: machine.call("GET", "/v1/executions?job=refused"), 60, "it is skipped")
+    assert "allow-su does not let jobs run as outsider" in run["error"]
 
 
 def test_no_job_has_a_capability(machine: Machine) -> None:
@@ -189,7 +191,7 @@ def test_a_run_of_another_user_outlives_the_agent_and_the_runner(machine: Machin
     machine.call("PUT", "/v1/secrets/word", {"value": "open sesame"})
     command = "echo before; touch ~/began; until [ -e ~/go ]; do sleep 0.1; done; echo $WORD; tail -n 1 output.txt"
     secret = {"env": "WORD={{secret: word}}", "run_dir": "true", "output_file": "true"}
-    machine.start("long", f"{command}; touch ~/done; sleep 600", None, su="team-a", **secret)
+    machine.start("long", f"{command}; touch ~/done; sleep 600", su="team-a", **secret)
     machine.wait_for("test -e /var/team-a/began")
     machine.sh(f"kill -KILL {machine.runner()}; systemctl restart dkron-server; touch /var/team-a/go")
     machine.wait_for("test -e /var/team-a/done")
