@@ -36,7 +36,8 @@ wrk.headers["Content-Type"] = "application/json"
 request = function()
   n = n + 1
   local body = string.format(
-    '{"name":"job-ROUND-%d","schedule":"*/5 HOUR * * *","executor":"shell","executor_config":{"command":"true"}}', n)
+    '{"name":"job-ROUND-%d","schedule":"*/5 HOUR * * *","executor":"shell","executor_config":{"command":"echo %d"}}',
+    n, n)
   return wrk.format("POST", "/v1/jobs", nil, body)
 end
 """

@@ -5,6 +5,7 @@ process of its own, and is known here by its description."""
 
 from __future__ import annotations
 
+import functools
 from collections.abc import Callable, Mapping, Sequence
 from difflib import get_close_matches
 from typing import Final
@@ -78,8 +79,14 @@ def check(executor: str, config: Mapping[str, str]) -> Problems:
         if further is not None and installed == description:
             return further(config)
         return description.read("executor_config", config)[1]
+    return [*_problems(executor, tuple(config.items()))]
+
+
+@functools.lru_cache(64)
+def _problems(executor: str, config: tuple[tuple[str, str], ...]) -> Problems:
+    """Cached, because a job is checked, compared with roles and warned of while it is written."""
     try:
-        parse(executor, config)
+        parse(executor, dict(config))
     except ConfigError as error:
         return error.problems
     return []
