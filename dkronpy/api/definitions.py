@@ -228,7 +228,7 @@ def reference_errors(
 
 def name_in(data: object) -> str | None:
     """Return the field `name` of a decoded JSON object; None if it is missing or not a name."""
-    return text_of(cast("dict[str, Any]", data).get("name")) if isinstance(data, dict) else None
+    return text_of(data.get("name")) if isinstance(data, dict) else None
 
 
 def merged(job: Job, patch: dict[str, Any]) -> dict[str, Any]:

@@ -179,6 +179,10 @@ class JobJson:
     def _changed(self, changes: Sequence[Change]) -> None:
         for change in changes:
             match change.kind:
+                case "edits" | "activity":  # as frequent as jobs
+                    continue
+                case "states" | "runs":
+                    self._stale(change.name)
                 case "jobs":
                     self._views.pop(change.name, None)
                     self._texts.pop(change.name, None)
@@ -199,14 +203,13 @@ class JobJson:
                 case "cursor" if change.old and change.new and change.new.time < change.old.time:
                     self._views.clear()  # the clock was ahead and has been corrected
                     self._silences = None
-                case "states" | "runs":
-                    self._stale(change.name)
                 case "silences":
                     self._silences = None
                 case _:
                     continue
-            for name in jobs_below(self._mirror, change):
-                self._stale(name)
+            if change.name in self._mirror.dependents:
+                for name in jobs_below(self._mirror, change):
+                    self._stale(name)
             self._lists.clear()
             self.version += 1
 

@@ -31,6 +31,7 @@ from dkronpy.api.requests import (
     read_body,
 )
 from dkronpy.api.shapes import JOB_FIELDS, triggered
+from dkronpy.api.surroundings import Surroundings
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.jobs import Written, parent_errors
 from dkronpy.catalog.mirror import Versioned
@@ -125,8 +126,8 @@ class JobRoutes:
         amended = Notes()
 
         def change(old: Job) -> Job:
-            job, amended[:] = self._checked(request, merged(old, data), old)
-            return self._writable(request, old, job)
+            job, amended[:] = self._checked(request, self._context.surroundings(request), merged(old, data), old)
+            return job
 
         written = await self._jobs.change(name, change, by=by(request), expect=expect, take=present(request, "take"))
         return self._written(request, written, status=200, warnings=_warnings(written, data, notes + amended))
@@ -188,13 +189,14 @@ class JobRoutes:
 
     async def _put(self, request: web.Request, data: dict[str, Any], notes: Notes, *, status: int) -> web.Response:
         """Create or replace a job. Responds with 201 if it is new, and with `status` if it was replaced."""
-        stored = self._context.visibility(request).jobs.get(name_in(data) or "")
+        visibility = self._context.visibility(request)
+        surroundings = self._context.surroundings_of(visibility)
+        stored = visibility.jobs.get(name_in(data) or "")
         expect = expected_revision(request, 0 if stored is None else stored.revision)
         old = None if stored is None else stored.value
         if stand_ins(data):
             data = await self._with_hidden(request, data)
-        job, amended = self._checked(request, data, old)
-        job = self._writable(request, old, job)
+        job, amended = self._checked(request, surroundings, data, old)
         run = "?" in request.raw_path and present(request, "runoncreate")
         if run:
             given(job.parameters, {}, {})
@@ -206,15 +208,10 @@ class JobRoutes:
             run=run,
             take=take,
             keep_shadow=not names_shadow(data),
-            check=lambda current: current is old or self._writable(request, current, job),
+            check=lambda current: current is old or refuse(self._context.surroundings(request).refusals(current, job)),
         )
         warnings = _warnings(written, data, notes + amended)
         return self._written(request, written, status=201 if written.created else status, warnings=warnings)
-
-    def _writable(self, request: web.Request, old: Job | None, new: Job) -> Job:
-        """Like `writable`, for a version that may name other channels and groups."""
-        refuse(self._context.surroundings(request).refusals(old, new))
-        return new
 
     async def _with_hidden(self, request: web.Request, data: dict[str, Any]) -> dict[str, Any]:
         """Return the job with the hidden values that it stands for, each from the newest version that has one and
@@ -228,27 +225,31 @@ class JobRoutes:
                 data = with_hidden(data, edit.job)
         return data
 
-    def _checked(self, request: web.Request, data: dict[str, Any], old: Job | None) -> tuple[Job, Notes]:
-        """Return the job, and what was ignored or changed because Dkron takes it. Programs for Dkron send no
-        conditional requests, but the dashboard and the command line do: these get errors instead."""
+    def _checked(
+        self, request: web.Request, surroundings: Surroundings, data: dict[str, Any], old: Job | None
+    ) -> tuple[Job, Notes]:
+        """Return the job if the caller may write it, and what was ignored or changed because Dkron takes it. Programs
+        for Dkron send no conditional requests, but the dashboard and the command line do: these get errors instead."""
         checked = partial(
             checked_job,
             now=self._now(),
             old=old,
             calendars=self._context.calendars,
-            channels=self._context.surroundings(request).possible_channels(self._mirror.channels),
+            channels=surroundings.possible_channels(self._mirror.channels),
             secrets=self._context.usable_secrets(request),
             parents=lambda job: parent_errors(self._mirror, job, self._context.visibility(request).sees_parent),
             members=self._context.services.cluster.members,
         )
         try:
-            return checked(data), []
+            job, notes = checked(data), Notes()
         except SpecError:
             if is_conditional(request):
                 raise
-        data, notes = lenient(data)
-        job = checked(data, tolerant=True)
-        return job, notes + processors.check(job.processors)
+            data, notes = lenient(data)
+            job = checked(data, tolerant=True)
+            notes += processors.check(job.processors)
+        refuse(surroundings.refusals(old, job))
+        return job, notes
 
     def _written(
         self, request: web.Request, written: Written, *, status: int, warnings: Sequence[tuple[str, str]] = ()
@@ -259,7 +260,8 @@ class JobRoutes:
         if written.group is not None:
             body = _with_run(body, written.group)
         body = _with_warnings(body, [*warnings, *refusal_warnings(self._context.services)(stored.value)])
-        headers = {"Location": f"/v1/jobs/{quote(stored.value.name)}", "ETag": etag(stored.revision)}
+        name = stored.value.name
+        headers = {"Location": f"/v1/jobs/{name if name.isascii() else quote(name)}", "ETag": etag(stored.revision)}
         return answer_bytes(request, body, status=status, headers=headers)
 
     async def _sorted(self, request: web.Request, found: list[Versioned[Job]]) -> list[Versioned[Job]]:

@@ -135,7 +135,7 @@ class Jobs(Writer):
                     *self._put_revisions([job], by, counts),
                     self._written(by, old, job, restored=state is not None),
                 ]
-                if not set(job.parents) <= set(() if old is None else old.parents):
+                if job.parents and not set(job.parents) <= set(() if old is None else old.parents):
                     operations.append(Put(keys.lineage, f"{since} {name}".encode()))
                 if state is not None and stateless:
                     # Figures in the history belong to an earlier job.

@@ -342,7 +342,9 @@ class Mirror:
         self.rollback = lost or self.rollback
 
     def _apply(self, events: Sequence[Event]) -> None:
-        changes = [change for event in events for change in self._set(event)]
+        changes: list[Change] = []
+        for event in events:
+            changes += self._set(event)
         if events:
             self.revision = max(self.revision, events[-1].revision)
             self.last_change = time.time_ns()
@@ -375,26 +377,28 @@ class Mirror:
             return () if record is None else (Change(kind_name, name, rest, None, record),)
         new = None if record is None else Versioned(record, event.revision)
         old = _replace(self._tables[kind_name], kind.id(name, rest), new)
-        if kind is self.keys.run:
-            return self._set_executions(name, old, new)
-        if kind is self.keys.job:
-            self._index_job(name, None if old is None else old.value, record)
-        elif kind is self.keys.state:
-            if record is not None and record.outage is not None and not record.outage.ended:
+        before = None if old is None else old.value
+        match kind_name:
+            case "runs":
+                return self._set_executions(name, old, new)
+            case "jobs":
+                self._index_job(name, before or _NO_JOB, record or _NO_JOB)
+            case "states" if record is not None and record.outage is not None and not record.outage.ended:
                 self.outages.add(name)
-            elif name in self.outages:
-                self.outages.remove(name)
-        elif kind is self.keys.link:
-            _replace(self.links.setdefault(name, {}), rest, new)
-            if not self.links[name]:
-                del self.links[name]
-        elif kind is self.keys.executor:
-            executors.share(name, record)
-        elif kind is self.keys.zone:
-            share_zone(record)
-        if old is new or (old is not None and new is not None and _same(old, new)):
-            return ()
-        return (Change(kind_name, name, rest, None if old is None else old.value, record),)
+            case "states":
+                self.outages.discard(name)
+            case "links":
+                _replace(self.links.setdefault(name, {}), rest, new)
+                if not self.links[name]:
+                    del self.links[name]
+            case "executors":
+                executors.share(name, record)
+            case "timezone":
+                share_zone(record)
+            case _:
+                pass
+        # The values count, too: after the store was restored, a revision may come again with another value.
+        return () if old == new else (Change(kind_name, name, rest, before, record),)
 
     def _set_executions(
         self, job: str, before: Versioned[RunRecord] | None, after: Versioned[RunRecord] | None
@@ -412,10 +416,9 @@ class Mirror:
         kind = self.keys.run.name
         return [Change(kind, job, execution_id(*key[1:]), was, now) for key, was, now in pairs if was != now]
 
-    def _index_job(self, name: str, old: Job | None, new: Job | None) -> None:
+    def _index_job(self, name: str, old: Job, new: Job) -> None:
         """Bring `dependents`, `hash_ids` and `processors` up to date. Most jobs are in none of them."""
-        old, new = old or _NO_JOB, new or _NO_JOB
-        if old.parents != new.parents:
+        if old.parent_job != new.parent_job or old.depends_on != new.depends_on:
             _index(self.dependents, name, {*old.parents}, {*new.parents})
         if old.hash_id != new.hash_id:
             _index(self.hash_ids, name, {old.hash_id} - {""}, {new.hash_id} - {""})
@@ -432,12 +435,6 @@ def _index(index: dict[str, set[str]], job: str, before: set[str], after: set[st
             del index[key]
     for key in after - before:
         index.setdefault(key, set()).add(job)
-
-
-def _same(old: Versioned[Any], new: Versioned[Any]) -> bool:
-    """Compare the values too: after the store was restored to an older state, a revision may come again with another
-    value."""
-    return old.revision == new.revision and old.value == new.value
 
 
 def _replace(table: dict[Id, Versioned[Record]], id: Id, new: Versioned[Record] | None) -> Versioned[Record] | None:

@@ -56,6 +56,12 @@ def apply_change(board: Board, change: Change, *, dormant: bool) -> bool:
     match change.kind:
         case "edits":
             inbox.edits.append((name, unscheduled_edit(new) if dormant else new))
+        case "jobs" | "activity" | "runs":  # most changes
+            return False
+        case "states":
+            if new is None or new.adopted:  # the leader's own writes have a revision
+                return False
+            inbox.states.append((name, new))
         case "triggers" if new is not None and not (dormant and new.planned):
             inbox.triggers.append((name, int(change.key), new))
         case "kills" if new is not None:
@@ -66,8 +72,6 @@ def apply_change(board: Board, change: Change, *, dormant: bool) -> bool:
             board.imported[name] = new
         case "backfills":
             inbox.backfills.append((name, new))
-        case "states" if new is not None and not new.adopted:  # the leader's own writes have a revision
-            inbox.states.append((name, new))
         case "pause":
             board.pause = new
         case "settings":

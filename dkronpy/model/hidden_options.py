@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Mapping
-from typing import Any, Final, Protocol, cast
+from typing import Any, Final, Protocol
 
 from dkronpy.model import executors
 from dkronpy.model.environment import placeholder, without_placeholders
@@ -96,6 +96,8 @@ def _shown(options: Mapping[str, str], names: list[str], old: Mapping[str, str])
 def stand_ins(data: Mapping[str, Any]) -> list[str]:
     """Return the fields of a job's JSON object that stand for hidden values."""
     config = _object(data.get("executor_config"))
+    if not data.get("processors") and HIDDEN not in config.values() and CHANGED not in config.values():
+        return []  # true for nearly all jobs
     fields = [f"executor_config.{name}" for name, text in config.items() if text in _STAND_INS]
     for processor, options in _object(data.get("processors")).items():
         fields += [f"processors.{processor}.{name}" for name, text in _object(options).items() if text in _STAND_INS]
@@ -120,4 +122,4 @@ def _restored(options: object, old: Mapping[str, str]) -> object:
 
 
 def _object(value: object) -> dict[str, object]:
-    return cast("dict[str, object]", value) if isinstance(value, dict) else {}
+    return value if isinstance(value, dict) else {}

@@ -20,7 +20,7 @@ from dkronpy.model.checks import CheckStatus
 from dkronpy.model.dependency import Dependency, Parent
 from dkronpy.model.document import READ_ONLY, Document
 from dkronpy.model.execution import ParentRun
-from dkronpy.model.executors import EXTERNAL
+from dkronpy.model.executors import BUILT_IN, EXTERNAL
 from dkronpy.model.fields import (
     CHOICE,
     MAX_ENTRIES,
@@ -286,7 +286,8 @@ class Job(Document, frozen=True, gc=False, omit_defaults=True):
     def document(self, before: Job | None = None) -> dict[str, Any]:
         """It lacks the values of options that are secrets, but says which differ from those of the version `before`."""
         shown = super().document()
-        shown.update(shown_options(self, before or self))
+        if self.processors or self.executor not in BUILT_IN:
+            shown.update(shown_options(self, before or self))
         if self.empty_concurrency:
             shown["concurrency"] = ""
         return shown
@@ -338,7 +339,7 @@ def parse_job(data: object, further: Callable[[Job], Iterable[tuple[str, str]]] 
     errors += [(field, message) for field, message in problems if field.partition(".")[0] not in unread]
     if errors:
         raise SpecError(errors)
-    if cast("dict[str, Any]", data).get("concurrency") == "":
+    if isinstance(data, dict) and data.get("concurrency") == "":
         return msgspec.structs.replace(job, empty_concurrency=True)
     return job
 

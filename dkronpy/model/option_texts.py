@@ -28,7 +28,7 @@ def options_as_text(data: object) -> tuple[object, list[tuple[str, str]]]:
     message). Options with a problem are left out. Texts that every release reads stay as they are."""
     if not isinstance(data, dict):
         return data, []
-    job = cast("dict[str, Any]", data)
+    job: dict[str, Any] = data
     errors: list[tuple[str, str]] = []
     config, processors = job.get("executor_config"), job.get("processors")
     executor = job.get("executor")
@@ -36,7 +36,7 @@ def options_as_text(data: object) -> tuple[object, list[tuple[str, str]]]:
         job = {**job, "executor": as_choice(executor)}
     if isinstance(config, dict) and config:
         readers = _readers(find(str(job.get("executor"))) or SHELL)
-        options = _plain(cast("dict[str, Any]", config), readers, "executor_config", errors)
+        options = _plain(config, readers, "executor_config", errors)
         job = job if options is config else {**job, "executor_config": options}
     if isinstance(processors, dict) and processors:
         plain = {

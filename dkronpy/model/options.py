@@ -54,6 +54,8 @@ class OptionReader:
         """Return the values of the options that are given and valid. `options` maps each name to the key of its value
         in the result, and to the function that reads it."""
         self._known += options
+        if options.keys().isdisjoint(self._options):
+            return {}
         return {
             key: value
             for name, (key, parse) in options.items()

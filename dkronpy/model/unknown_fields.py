@@ -93,10 +93,11 @@ def unknown_fields(
     `ignored` fields."""
     if not isinstance(data, dict):
         return []
-    fields = cast("dict[Any, Any]", data)
+    fields: dict[Any, Any] = data
     names = _form(record)[0]
-    unknown = _unknown(record, {key: fields[key] for key in fields if key in names or key not in ignored}, "", ())
-    return list(islice(unknown, MAX_FOUND))
+    if not fields.keys() <= names:
+        fields = {key: fields[key] for key in fields if key in names or key not in ignored}
+    return list(islice(_unknown(record, fields, "", ()), MAX_FOUND))
 
 
 def check_names(data: Mapping[str, object], known: Collection[str]) -> None:
@@ -159,7 +160,7 @@ def _unknown_options(job: dict[Any, Any], outer: Collection[str]) -> Iterator[tu
     described = _described(executor)
     if isinstance(config, dict) and (not executor or described or _described(as_choice(executor))):
         known = _executor_options(described)
-        yield from _problems(cast("dict[Any, Any]", config), known, "executor_config.", (), outer, _of_others)
+        yield from _problems(config, known, "executor_config.", (), outer, _of_others)
     if isinstance(configs, dict):
         for name, options in cast("dict[Any, Any]", configs).items():
             if isinstance(options, dict) and name in processors.READERS:

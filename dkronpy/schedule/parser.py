@@ -67,10 +67,13 @@ def parse(text: str, timezone: str = "", *, job: str = "", hash: Hash = Hash.IND
 
     Raises ScheduleError for any invalid text, and nothing else.
     """
-    where = zone_or_default(timezone)
-    # Only schedules with H, R, ~ or a colon (iCalendar) depend on the job. All others are shared between jobs.
-    drawn = hash is Hash.DSARI or ":" in text or _DRAWN.search(text) is not None
-    return _read(text, where, job if drawn else "", hash)
+    return _read(text, zone_or_default(timezone), job if _is_drawn(text, hash) else "", hash)
+
+
+@functools.lru_cache(4096)
+def _is_drawn(text: str, hash: Hash) -> bool:
+    """Whether a schedule depends on its job: those with H, R, ~ or a colon (iCalendar). All others are shared."""
+    return hash is Hash.DSARI or ":" in text or _DRAWN.search(text) is not None
 
 
 @functools.lru_cache(maxsize=16384)

@@ -255,7 +255,7 @@ def with_offsets(data: object) -> object:
     Raises SpecError with every time that can't be read."""
     if not isinstance(data, dict):
         return data
-    record = cast("dict[str, Any]", data)
+    record: dict[str, Any] = data
     if not any(map(record.get, _FIELDS)):
         return record
     errors: list[tuple[str, str]] = []

@@ -24,6 +24,7 @@ CALM: Final = 10.0
 answers some calls."""
 ROLL_CALL: Final = 15.0
 """Seconds between two looks at the store's members."""
+_FAILURES: Final = (Unavailable, OutcomeUnknown, StoreFull)
 
 
 class MonitoredStore(Store):
@@ -70,11 +71,15 @@ class MonitoredStore(Store):
             return await self._store.list(prefix, after=after, limit=limit)
 
     async def commit(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
-        try:
-            with self._noted():
-                return await self._store.commit(guards, operations)
+        try:  # as `_noted` does, which is too slow for so many calls
+            revision = await self._store.commit(guards, operations)
+        except _FAILURES as error:
+            self._failed(str(error))
+            raise
         finally:
             self.max_parts = self._store.max_parts
+        self._answered()
+        return revision
 
     async def watch(self, prefix: str, revision: int) -> AsyncGenerator[Sequence[Event]]:
         with self._noted():
@@ -101,7 +106,7 @@ class MonitoredStore(Store):
         """Note whether the call in this block succeeds."""
         try:
             yield
-        except (Unavailable, OutcomeUnknown, StoreFull) as error:
+        except _FAILURES as error:
             self._failed(str(error))
             raise
         self._answered()
