@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from enum import Enum
 from types import NoneType, UnionType
 from typing import Annotated, Any, Final, NamedTuple, Self, Union, cast, get_args, get_origin
@@ -12,6 +12,7 @@ import msgspec
 from pydantic import GetCoreSchemaHandler, ValidationError
 from pydantic_core import CoreSchema, ErrorDetails, core_schema
 
+from dkronpy.model.differences import by_path
 from dkronpy.model.scalars import as_choice, as_list, as_number, as_switch, as_text, as_whole, kind
 
 # ---- Turns pydantic's errors into messages for users.
@@ -218,8 +219,8 @@ def differences(old: Mapping[str, Any] | None, new: Mapping[str, Any], defaults:
     base = defaults if old is None else old
     fields = [field for field, value in new.items() if value is not (was := base.get(field)) and value != was]
     fields += [field for field in base if field not in new]
-    before = dict(_flat({field: base.get(field) for field in fields}))
-    after = dict(_flat({field: new.get(field) for field in fields}))
+    before = _flat({field: base.get(field) for field in fields})
+    after = _flat({field: new.get(field) for field in fields})
     return [
         {"field": field, "old": None if old is None else before.get(field), "new": after.get(field)}
         for field in {**after, **before}
@@ -227,10 +228,5 @@ def differences(old: Mapping[str, Any] | None, new: Mapping[str, Any], defaults:
     ]
 
 
-def _flat(document: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
-    """Yield a document's fields, with dotted names for nested ones."""
-    for key, value in document.items():
-        if isinstance(value, dict):
-            yield from _flat(value, f"{prefix}{key}.")
-        elif value is not None:
-            yield f"{prefix}{key}", value
+def _flat(document: Mapping[str, Any]) -> dict[str, Any]:
+    return {path: value for path, value in by_path(document) if value is not None}
