@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence, Set
-from dataclasses import dataclass
-from typing import Final, Generic, Protocol, TypeVar
+from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 from weakref import WeakKeyDictionary
 
 from aiohttp import web
@@ -29,8 +28,7 @@ _Handler = TypeVar("_Handler", bound=Callable[..., Awaitable[web.StreamResponse]
 _INSUFFICIENT: Final = {"WWW-Authenticate": 'Bearer realm="dkron", error="insufficient_scope"'}
 
 
-@dataclass(frozen=True, slots=True)
-class Caller:
+class Caller(NamedTuple):
     """Who sent a request: the name under which changes are recorded, and what it may do. People also have the groups
     that the identity provider names, and a session if they have signed in here."""
 
@@ -85,21 +83,20 @@ def check_access(request: web.Request, need: Need, mirror: Mirror) -> None:
     """Raise Problem 403 if the caller may not do what the request needs, or 404 if the path names a job that it may not
     see."""
     access = caller(request).access
-    if need is Need.NOTHING or access.allows(Need.ADMIN):
-        return
     name = request.match_info.get("job", "")
     stored = mirror.jobs.get(name)
+    job = None if stored is None else stored.value
+    if access.allows(need, name, job):
+        return
     if not access.allows(need):  # for any job, so that the response doesn't tell whether this one exists
         raise forbidden(need)
-    if not name or (stored is None and need is Need.EDIT):  # the handler checks the job that it creates
+    if stored is None and need is Need.EDIT:  # the handler checks the job that it creates
         return
-    job = None if stored is None else stored.value
     if not access.allows(Need.VIEW, name, job):
         if request.method == "PUT" and need is Need.EDIT:
             return  # the handler answers as for a new job that the caller may not create
         raise no_job(name)
-    if not access.allows(need, name, job):
-        raise forbidden(need, name)
+    raise forbidden(need, name)
 
 
 def writable(request: web.Request, old: Job | None, new: Job) -> Job:

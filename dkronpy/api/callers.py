@@ -57,13 +57,14 @@ class Callers:
 
     def find(self, request: web.Request) -> Caller:
         """Return who sent the request. Raises Problem 401."""
-        if not self._settings().demands_sign_in:
+        settings = self._settings()
+        if not settings.demands_sign_in:
             return EVERYBODY
         scheme, _, secret = request.headers.get("Authorization", "").partition(" ")
         if scheme.lower() != "bearer" or not secret.strip():
             if (person := self._person(request)) is not None:
                 return person
-            people = self._settings().knows_people
+            people = settings.knows_people
             first = "sign in at the dashboard, or send a token" if people else "a token is needed: send it"
             raise Problem(
                 401,
@@ -71,7 +72,7 @@ class Callers:
                 headers={"WWW-Authenticate": 'Bearer realm="dkron"'},
             )
         digest = digest_of(secret.strip())
-        return self._of_file(digest) or self._of_store(digest, address_of(request, self._settings()))
+        return self._of_file(digest) or self._of_store(digest, address_of(request, settings))
 
     def admits(self, request: web.Request) -> bool:
         """Whether a request that was let in still would be, and with the same rights."""
