@@ -13,6 +13,7 @@ writes the jobs to SQLite.
 from __future__ import annotations
 
 import argparse
+import random
 import re
 import secrets
 import socket
@@ -151,7 +152,11 @@ def compare(
     options: Callable[[int], Sequence[str]] = lambda _: (),
 ) -> None:
     """Load the servers in turns, and print the medians. `options` returns those of wrk for a round."""
-    loads = [[wrk(target, path, options(number)) for target in targets] for number in range(rounds)]
+    loads: list[list[Load]] = []
+    for number in range(rounds):
+        order = random.Random(number).sample(targets, len(targets))  # a server may still be busy after its turn
+        turns = {target: wrk(target, path, options(number)) for target in order}
+        loads.append([turns[target] for target in targets])
     print(f"{what:28}{'per second':>12}{'µs each':>10}{'least':>8}{'of the first':>14}")
     for index, target in enumerate(targets):
         rate, costs = median(turn[index].rate for turn in loads), [turn[index].cost for turn in loads]

@@ -75,8 +75,7 @@ def required(request: web.Request) -> Need:
     """Return what a request needs."""
     if is_dashboard(request) or request.method == "OPTIONS":
         return Need.NOTHING
-    path = request.match_info
-    return need_of(path.handler) or (Need.ADMIN if path.http_exception is None else Need.SIGN_IN)  # or no route
+    return need_of(request.match_info.handler) or Need.ADMIN
 
 
 def check_access(request: web.Request, need: Need, mirror: Mirror) -> None:

@@ -132,7 +132,7 @@ class ApplyRoutes:
                 self._auditor.note(by(request), Action.REFUSED, ObjectKind.JOB, name, "POST /v1/apply")
         exclusions = await with_calendars(self._context, wanted.calendars) if wanted.dry_run else None
         response = web.StreamResponse(headers={"Content-Type": "application/json; charset=utf-8"})
-        await response.prepare(request)
+        await self._context.streams.begin(request, response)
         before, failure = b"[", ""
         for names in parts:
             part = [plans[name] for name in names]

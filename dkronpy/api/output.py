@@ -73,7 +73,7 @@ class OutputRoutes:
         if end >= piece.size:
             return web.Response(body=piece.data, headers=headers)
         response = web.StreamResponse(headers=headers)
-        await response.prepare(request)
+        await self._context.streams.begin(request, response)
         if request.method == "HEAD":
             return response
         try:

@@ -97,11 +97,20 @@ class Stream:
 
 
 class Streams:
-    """All open streams of a node. `admits` says whether the sender of a request may still read its stream."""
+    """All open streams of a node. `admits` says whether the sender of a request may still read its stream, and
+    `add_headers` adds those of every response."""
 
-    def __init__(self, admits: Callable[[web.Request], bool]) -> None:
+    def __init__(
+        self, admits: Callable[[web.Request], bool], add_headers: Callable[[web.Request, web.StreamResponse], None]
+    ) -> None:
         self._admits = admits
+        self._add_headers = add_headers
         self._open: set[Stream] = set()
+
+    async def begin(self, request: web.Request, response: web.StreamResponse) -> None:
+        """Begin any response that is sent in parts."""
+        self._add_headers(request, response)
+        await response.prepare(request)
 
     def close(self) -> None:
         """End every stream."""
@@ -118,7 +127,7 @@ class Streams:
         stream = Stream(request, response, self._admits)
         self._open.add(stream)
         try:
-            await response.prepare(request)
+            await self.begin(request, response)
             await stream.write(b"retry: 2000\n\n")  # the headers are sent with the first bytes
             await writer(stream)
         except ConnectionResetError:

@@ -11,6 +11,7 @@ from aiohttp.test_utils import TestClient
 from dkronpy.api.access import Caller
 from dkronpy.api.callers import Callers
 from dkronpy.catalog.secrets import Unusable
+from dkronpy.config import Settings
 from dkronpy.model.access import Access, Level, Role
 from tests.integration.api.conftest import create, job, problem
 from tests.support.api_node import ApiNode, FakeKeyring
@@ -38,6 +39,7 @@ def team(monkeypatch: pytest.MonkeyPatch) -> Any:
     def sign_in(level: Level = Level.EDITOR) -> None:
         access = Access((Role("a", level, jobs=("team-a-*",)),))
         monkeypatch.setattr(Callers, "find", lambda *_: Caller("ann", access))
+        monkeypatch.setattr(Settings, "demands_sign_in", True)
 
     return sign_in
 

@@ -61,6 +61,7 @@ async def test_every_route_is_documented_and_every_documented_route_exists(
             for route in node.app.router.routes()
             if isinstance(route, web.ResourceRoute) and route.resource is not None and route.method != "HEAD"
             if not route.resource.canonical.startswith(("/ui", "/dashboard"))  # the dashboard is not part of the API
+            if route.method != "*"  # nor is the answer to all other requests
         }
     documented = {(method, path) for path, item in spec["paths"].items() for method in item if method in METHODS}
     assert documented == served
