@@ -42,6 +42,8 @@ log = logging.getLogger(__name__)
 LONGEST_SLEEP = 0.5
 """The longest sleep in seconds. The clock may be set meanwhile, so the leader checks it even if the next fire is far
 off."""
+GATHERING = 0.05
+"""Seconds between two steps that start nothing, while edits keep arriving."""
 STARTS_FIRST = 0.25
 """The longest time (seconds) that results wait for ordered executions to start. Starts need the processor, and users
 notice late starts first."""
@@ -206,6 +208,8 @@ class Leader:
                 continue
             await self._committer.commit(step)
             self._act(step, sessions)
+            if board.inbox.edits and not (step.orders or board.backlogs):
+                await self._let_edits_gather()
 
     def _spooled(self, dispatch: Dispatch) -> Dispatch:
         """Let the node hold back more output than usual if the history wants more. Otherwise a job that writes faster
@@ -295,6 +299,12 @@ class Leader:
             return 0.0
         wait = next(iter(unconfirmed.values())) - expired
         return wait if head is None else min(wait, (head[0] - now) / 1e9)
+
+    async def _let_edits_gather(self) -> None:
+        """Wait a moment while many jobs are being written, so that their edits share a step. Not if a fire is near."""
+        head = self._board.timeline.head()
+        if head is None or head[0] - self._resources.now() > GATHERING * 1e9:
+            await asyncio.sleep(GATHERING)
 
     async def _sleep(self, seconds: float) -> None:
         """Wait for an input, at most this long."""

@@ -13,6 +13,7 @@ import queue
 import sqlite3
 import sys
 import threading
+import time
 from contextlib import closing, contextmanager
 from copy import copy
 from dataclasses import dataclass
@@ -45,8 +46,8 @@ T = TypeVar("T")
 
 MAX_BATCH = 256
 """Once a transaction has this many commits, the others wait for the next one."""
-GATHERING = 8
-"""For how many iterations of the event loop a commit waits at most for others."""
+TURNS, GATHERING = 8, 0.004
+"""A commit waits for others for so many iterations of the event loop, or until so many seconds have passed."""
 
 _ROWS = 128  # rows per statement: SQLite binds at most 32,766 values, and long prepared statements use memory
 _SLICE = 100  # rows read at a time: takes well below 1 ms
@@ -177,15 +178,15 @@ class _WriterThread(threading.Thread):
         """Accept a commit. The future returns its revision or raises its StoreError."""
         future: asyncio.Future[int] = self._loop.create_future()
         if not self._accepted:
-            self._loop.call_soon(self._gather, 0, GATHERING)
+            self._loop.call_soon(self._gather, TURNS, time.monotonic() + GATHERING)
         self._accepted.append(_Commit(guards, operations, future))
         return future
 
-    def _gather(self, seen: int, turns: int) -> None:
-        """Pass commits on once an iteration of the event loop has added none. Otherwise the thread would start with
-        the first one alone."""
-        if turns and len(self._accepted) > seen:
-            self._loop.call_soon(self._gather, len(self._accepted), turns - 1)
+    def _gather(self, turns: int, until: float) -> None:
+        """Let the requests that have arrived get as far as their commits. Otherwise the thread would start with the
+        first one alone. An idle loop takes microseconds for that."""
+        if turns and time.monotonic() < until:
+            self._loop.call_soon(self._gather, turns - 1, until)
         else:
             self._hand_over()
 
