@@ -199,3 +199,32 @@ async def test_what_a_caller_saw_is_forgotten_with_its_roles(node: ApiNode) -> N
     access = ref(request.pop(CALLER).access)
     gc.collect()
     assert access() is None
+
+
+async def test_rights_are_decided_once_for_each_change_of_roles(
+    signed_in: SignedIn, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await signed_in.role("shop", level="editor", jobs=["shop-*"])
+    for name in ("shop-a", "web-a"):
+        await signed_in.job(name)
+    shop = await signed_in.token("shop", "shop")
+    asked: list[str] = []
+    grants = Role.grants
+    monkeypatch.setattr(Role, "grants", lambda role, need: asked.append(role.name) or grants(role, need))
+
+    async def listed() -> list[str]:
+        async with shop.get("/v1/jobs") as response:
+            names = [job["name"] for job in await response.json()]
+        assert response.headers["X-Total-Count"] == str(len(names))
+        return names
+
+    assert await listed() == ["shop-a"]
+    asked.clear()
+    await signed_in.job("shop-b")
+    assert await listed() == await listed() == ["shop-a", "shop-b"]
+    assert (await shop.get("/v1/jobs/shop-a")).status == 200
+    assert (await shop.get("/v1/jobs/web-a")).status == 404
+    assert asked == []
+    await signed_in.role("shop", level="editor", jobs=["web-*"])
+    assert await listed() == ["web-a"]
+    assert (await shop.get("/v1/jobs/shop-a")).status == 404
