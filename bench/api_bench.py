@@ -29,7 +29,7 @@ from statistics import median
 
 from agent import ROOT, Agent, agent, cpu_seconds, free_port, syncs_per_second
 
-from tests.support.processes import until
+from tests.support.waiting import until
 
 CREATE = """
 local n = 0

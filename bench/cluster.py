@@ -10,13 +10,15 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import NamedTuple, NoReturn
 
+from tests.support.waiting import until
+
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from bench.agent import spawns_per_second, syncs_per_second
 from dkronpy.replication.files import DataDirectory
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.etcd import Etcd, running_cluster
-from tests.support.processes import runners, until
+from tests.support.processes import runners
 
 STORES = {"own": "their own store", "etcd": "an outside etcd"}
 _ENDING = {signal.SIGALRM, signal.SIGINT, signal.SIGHUP, signal.SIGTERM}

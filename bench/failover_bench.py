@@ -17,7 +17,7 @@ import time
 from cluster import cluster, raw_limits
 
 from tests.support.cluster import Cluster
-from tests.support.processes import until
+from tests.support.waiting import until
 
 
 def kill_once(running: Cluster, rng: random.Random) -> tuple[float, float]:

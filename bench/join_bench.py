@@ -23,7 +23,8 @@ from agent import cpu_seconds
 from cluster import cluster
 
 from tests.support.cluster import Cluster
-from tests.support.processes import HOST, free_port, until
+from tests.support.processes import HOST, free_port
+from tests.support.waiting import until
 
 MESSAGE = bytes(64)
 PATIENCE = 60.0

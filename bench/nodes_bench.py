@@ -23,7 +23,8 @@ from simulated_nodes import serve
 
 from dkronpy.gossip.codec.messages import Address
 from tests.support.cluster import Cluster, ClusterNode
-from tests.support.processes import HOST, until
+from tests.support.processes import HOST
+from tests.support.waiting import until
 
 PERIOD = 300
 """Seconds between two fires of a job."""

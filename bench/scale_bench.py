@@ -35,7 +35,7 @@ from dkronpy.store.contract import Store
 from dkronpy.store.embedded.store import SqliteStore
 from tests.support.cluster import Cluster
 from tests.support.etcd import Etcd
-from tests.support.processes import until
+from tests.support.waiting import until
 
 SETTLING = 5.0
 """Seconds that servers run on after they have become healthy."""

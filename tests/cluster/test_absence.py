@@ -8,7 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from tests.support.cluster import ClusterNode
-from tests.support.processes import Agent, until
+from tests.support.processes import Agent
+from tests.support.waiting import until
 
 
 def test_a_job_missed_while_its_machine_was_off_runs_once(agent: Agent, tmp_path: Path) -> None:

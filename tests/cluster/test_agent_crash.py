@@ -17,7 +17,8 @@ import pytest
 from dkronpy.model.times import parse_rfc3339
 from tests.conftest import FULL
 from tests.support.machine import measured
-from tests.support.processes import Agent, Sent, Witness, until
+from tests.support.processes import Agent, Sent, Witness
+from tests.support.waiting import until
 
 CLIENTS = 16
 ROUNDS = 20 if FULL else 3

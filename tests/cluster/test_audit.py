@@ -9,7 +9,8 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-from tests.support.processes import Agent, until
+from tests.support.processes import Agent
+from tests.support.waiting import until
 
 
 def lines(path: Path) -> list[dict[str, Any]]:

@@ -15,7 +15,8 @@ from dkronpy.backup.file import Run, read
 from tests.support.etcd import Etcd
 from tests.support.forked import ROOT
 from tests.support.mail_server import HOST, mail_server
-from tests.support.processes import Agent, Witness, until
+from tests.support.processes import Agent, Witness
+from tests.support.waiting import until
 
 SECOND = 1_000_000_000
 GATE = "while [ ! -e {gate} ]; do sleep 0.05; done"

@@ -13,7 +13,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.forked import ROOT
-from tests.support.processes import etcds, read_all, runners, until
+from tests.support.processes import etcds, read_all, runners
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.full, pytest.mark.needs("etcd"), pytest.mark.timeout(300)]
 

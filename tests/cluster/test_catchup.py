@@ -6,7 +6,8 @@ import time
 from typing import Any
 
 from tests.conftest import FULL
-from tests.support.processes import Agent, Witness, fire_second, lateness, until
+from tests.support.processes import Agent, Witness, fire_second, lateness
+from tests.support.waiting import until
 
 OUTAGE = 30 if FULL else 10
 """Seconds."""

@@ -7,7 +7,8 @@ from datetime import timedelta
 from pathlib import Path
 
 from tests.support.certificates import HOUR, Authority
-from tests.support.processes import Agent, until
+from tests.support.processes import Agent
+from tests.support.waiting import until
 
 
 def test_an_expired_certificate_is_reported_until_it_is_renewed(

@@ -9,7 +9,8 @@ from pathlib import Path
 
 from tests.support import forked
 from tests.support.certificates import HOUR, Authority
-from tests.support.processes import HOST, Agent, until
+from tests.support.processes import HOST, Agent
+from tests.support.waiting import until
 
 
 def test_all_commands_work_with_client_certificates(make_agent: Callable[..., Agent], tmp_path: Path) -> None:

@@ -10,8 +10,9 @@ from pathlib import Path
 import pytest
 
 from tests.support.docker import IMAGE, Docker, needs_docker
-from tests.support.processes import Agent, until
+from tests.support.processes import Agent
 from tests.support.servers import shared
+from tests.support.waiting import until
 
 pytestmark = needs_docker
 

@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.cloud_api import PODS, cloud_api, pod, write_kubeconfig
 from tests.support.cluster import Cluster
-from tests.support.processes import until
+from tests.support.waiting import until
 
 SECRETS = "access_key_id=AKIDhunter2 secret_access_key=hunter2 session_token=hunter2"
 

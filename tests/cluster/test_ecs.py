@@ -8,7 +8,7 @@ import pytest
 
 from tests.integration.cli.conftest import Dkron
 from tests.support.ecs import REGION, as_aws, new_cluster, write
-from tests.support.processes import until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("moto_server")
 

@@ -9,7 +9,8 @@ import pytest
 
 from tests.support.cluster import ClusterNode
 from tests.support.packages import install
-from tests.support.processes import HOST, Agent, until
+from tests.support.processes import HOST, Agent
+from tests.support.waiting import until
 
 WAIT = '''
 import asyncio

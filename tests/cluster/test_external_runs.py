@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from dkronpy.model.times import parse_rfc3339, rfc3339
-from tests.support.processes import SECOND, Agent, until
+from tests.support.processes import SECOND, Agent
+from tests.support.waiting import until
 
 
 def test_a_late_report_replaces_the_missed_fire(agent: Agent) -> None:

@@ -13,7 +13,8 @@ from typing import Any
 import pytest
 
 from dkronpy.model.times import parse_rfc3339, rfc3339
-from tests.support.processes import Agent, Witness, fire_second, until
+from tests.support.processes import Agent, Witness, fire_second
+from tests.support.waiting import until
 
 KEY = "pBcTlrqlDmLAr1bkGrZVmQW7RvFtDvVhnFmpAZbTtv0="
 TOKEN = "a-token-that-no-run-may-see"

@@ -11,8 +11,9 @@ from typing import Any
 import pytest
 
 from tests.support.mail_server import mail_server
-from tests.support.processes import HOST, Agent, Answer, Witness, fire_second, until
+from tests.support.processes import HOST, Agent, Answer, Witness, fire_second
 from tests.support.small_disk import mounted
+from tests.support.waiting import until
 
 
 @pytest.fixture

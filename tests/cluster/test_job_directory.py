@@ -10,7 +10,8 @@ from typing import Any
 
 import pytest
 
-from tests.support.processes import Agent, until
+from tests.support.processes import Agent
+from tests.support.waiting import until
 
 CONFIG = """
 environment: {FROM: top, LEVEL: 1}

@@ -7,7 +7,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 from tests.support import forked
-from tests.support.processes import HOST, Agent, until
+from tests.support.processes import HOST, Agent
+from tests.support.waiting import until
 
 
 def test_a_second_node_joins(agent: Agent, make_agent: Callable[..., Agent]) -> None:

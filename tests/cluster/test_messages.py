@@ -6,7 +6,8 @@ import re
 from collections.abc import Callable
 
 from tests.support.mail_server import HOST, mail_server
-from tests.support.processes import Agent, until
+from tests.support.processes import Agent
+from tests.support.waiting import until
 
 URL = "https://cron.example.com"
 

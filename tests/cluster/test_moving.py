@@ -15,7 +15,8 @@ import pytest
 from dkronpy.model.times import parse_rfc3339
 from tests.support import forked
 from tests.support.fake_api import Answer, Request, serving
-from tests.support.processes import HOST, SECOND, Agent, Witness, until
+from tests.support.processes import HOST, SECOND, Agent, Witness
+from tests.support.waiting import until
 
 TICKS = ("tick", "tock")
 

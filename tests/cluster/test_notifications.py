@@ -6,7 +6,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 from tests.support.mail_server import HOST, mail_server
-from tests.support.processes import Agent, until
+from tests.support.processes import Agent
+from tests.support.waiting import until
 
 
 def test_a_failing_job_is_one_message_and_one_when_it_works_again(

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from tests.support.processes import Agent, until
+from tests.support.processes import Agent
+from tests.support.waiting import until
 
 
 def test_output_moves_to_a_file_and_stays_there(make_agent: Callable[..., Agent], tmp_path: Path) -> None:

@@ -6,7 +6,8 @@ import signal
 from collections.abc import Callable
 from pathlib import Path
 
-from tests.support.processes import Agent, until
+from tests.support.processes import Agent
+from tests.support.waiting import until
 
 
 def test_a_node_refuses_what_its_settings_forbid(make_agent: Callable[..., Agent], tmp_path: Path) -> None:

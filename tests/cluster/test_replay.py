@@ -15,7 +15,8 @@ from dkronpy.replay.period import replay
 from dkronpy.replay.recording import NEVER
 from dkronpy.replay.servers import from_api
 from tests.cluster.test_backup import dkron
-from tests.support.processes import Agent, until
+from tests.support.processes import Agent
+from tests.support.waiting import until
 
 
 def test_a_history_with_a_crash_a_pause_and_edits_has_no_differences(

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from tests.support.processes import Agent, until
+from tests.support.processes import Agent
 from tests.support.receiver import receiver
+from tests.support.waiting import until
 
 
 def test_the_web_hooks_of_django_dkron(make_agent: Callable[..., Agent]) -> None:

@@ -12,7 +12,8 @@ from typing import Any
 import pytest
 
 from tests.conftest import FULL
-from tests.support.processes import Agent, Witness, fire_second, until
+from tests.support.processes import Agent, Witness, fire_second
+from tests.support.waiting import until
 
 LINES = 40
 """A tenth of a second each."""

@@ -12,7 +12,8 @@ import pytest
 import yaml
 
 from tests.support.forked import ROOT
-from tests.support.processes import HOST, Agent, free_port, until
+from tests.support.processes import HOST, Agent, free_port
+from tests.support.waiting import until
 
 TOKEN = "0123456789abcdef0123"
 

@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster import ClusterNode
-from tests.support.processes import HOST, Agent, until
+from tests.support.processes import HOST, Agent
+from tests.support.waiting import until
 
 SECRET = "correct-horse-battery"
 KEY = f"--encrypt={base64.b64encode(b'k' * 32).decode()}"

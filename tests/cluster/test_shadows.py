@@ -7,7 +7,8 @@ from itertools import pairwise
 from pathlib import Path
 
 from tests.cluster.test_backup import dkron
-from tests.support.processes import SECOND, Agent, Witness, until
+from tests.support.processes import SECOND, Agent, Witness
+from tests.support.waiting import until
 
 
 def test_each_fire_is_recorded_until_the_job_runs(

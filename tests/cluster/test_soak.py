@@ -10,7 +10,8 @@ import pytest
 
 from dkronpy.model.times import parse_rfc3339
 from tests.conftest import FULL
-from tests.support.processes import SECOND, Agent, Witness, fire_second, lateness, until
+from tests.support.processes import SECOND, Agent, Witness, fire_second, lateness
+from tests.support.waiting import until
 
 JOBS = 10
 SECONDS = 60 if FULL else 20

@@ -9,7 +9,8 @@ from typing import Any
 
 import pytest
 
-from tests.support.processes import HOST, Agent, Witness, fire_second, until
+from tests.support.processes import HOST, Agent, Witness, fire_second
+from tests.support.waiting import until
 
 KEY = "--encrypt=MDEyMzQ1Njc4OTAxMjM0NQ=="
 FIRE = "$DKRON_JOB_NAME $DKRON_FIRE_TIME"

@@ -16,7 +16,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.processes import HOST, Agent, Witness, free_port, until
+from tests.support.processes import HOST, Agent, Witness, free_port
+from tests.support.waiting import until
 
 
 def failed_start(agent: Agent) -> str:

@@ -11,8 +11,9 @@ import pytest
 
 from dkronpy.model.times import parse_rfc3339, rfc3339
 from tests.support import dkron_directory as dkron
-from tests.support.processes import HOST, SECOND, Agent, Witness, until
+from tests.support.processes import HOST, SECOND, Agent, Witness
 from tests.support.serf import serf_agent
+from tests.support.waiting import until
 
 
 @pytest.fixture

@@ -9,7 +9,8 @@ import pytest
 
 from dkronpy.client import Client, Refused
 from tests.cluster.test_backup import dkron
-from tests.support.processes import HOST, Agent, until
+from tests.support.processes import HOST, Agent
+from tests.support.waiting import until
 
 ADMIN = "the-token-of-the-file"
 

@@ -8,7 +8,8 @@ import time
 from pathlib import Path
 
 from dkronpy.model.times import parse_rfc3339, rfc3339
-from tests.support.processes import Agent, Witness, until
+from tests.support.processes import Agent, Witness
+from tests.support.waiting import until
 
 SECOND = 1_000_000_000
 

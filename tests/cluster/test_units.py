@@ -14,9 +14,9 @@ from typing import Any
 import pytest
 
 from dkronpy.runner.directories import KEPT
-from tests.support.processes import until
 from tests.support.programs import SYSTEM
 from tests.support.systemd import Systemd, needs_systemd
+from tests.support.waiting import until
 
 pytestmark = [*needs_systemd, pytest.mark.skipif(os.geteuid() != 0, reason="only root can create other users")]
 

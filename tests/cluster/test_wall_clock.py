@@ -10,7 +10,8 @@ from pathlib import Path
 import pytest
 
 from dkronpy.model.times import parse_rfc3339
-from tests.support.processes import SECOND, Agent, Witness, until
+from tests.support.processes import SECOND, Agent, Witness
+from tests.support.waiting import until
 from tests.support.wall_clock import RIGHT, WallClock
 
 pytestmark = pytest.mark.needs("libfaketimeMT.so.1")

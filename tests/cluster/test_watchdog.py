@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from tests.support.forked import run
-from tests.support.processes import HOST, Agent, until
+from tests.support.processes import HOST, Agent
+from tests.support.waiting import until
 
 
 def test_a_job_that_never_runs_is_seen_everywhere(agent: Agent) -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster import Cluster, ClusterNode
-from tests.support.processes import until
+from tests.support.waiting import until
 
 JOB = {"executor": "shell", "executor_config": {"command": "true"}, "tags": {"server": "true:1"}}
 

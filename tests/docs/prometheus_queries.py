@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any
 from urllib.error import URLError
 
-from tests.support.processes import until
 from tests.support.prometheus import ask
+from tests.support.waiting import until
 
 PORT = 9090
 

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from dkronpy.agent import saboteur
-from tests.support.processes import until
+from tests.support.waiting import until
 
 AGENT = """
 import os, subprocess, sys

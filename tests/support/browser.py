@@ -23,7 +23,8 @@ from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.remote.webelement import WebElement
 
 from tests.support.forked import ROOT
-from tests.support.processes import free_port, until
+from tests.support.processes import free_port
+from tests.support.waiting import WaitTimeout, until
 
 AXE = ROOT / ".cache" / "system" / "axe.js"
 T = TypeVar("T")
@@ -177,8 +178,9 @@ class Browser:
 
         try:
             until(look, within, f"the page shows {texts}")
-        except AssertionError as error:
-            raise AssertionError(f"{error}; it shows: {last[:2000]}") from None
+        except WaitTimeout as error:
+            error.add_note(f"It shows: {last[:2000]}")
+            raise
 
     def until(self, condition: str, within: float = 60) -> Any:
         """Wait until a JavaScript expression is true."""

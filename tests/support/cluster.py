@@ -22,8 +22,9 @@ from tests.support import forked
 from tests.support.etcd import Etcd
 from tests.support.machine import Machine
 from tests.support.network import Network
-from tests.support.processes import HOST, SECOND, etcds, free_port, sweep, until
+from tests.support.processes import HOST, SECOND, etcds, free_port, sweep
 from tests.support.servers import StoreServer
+from tests.support.waiting import until
 from tests.support.wall_clock import RIGHT, WallClock
 
 LATEST = 120.0

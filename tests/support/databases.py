@@ -16,8 +16,9 @@ from contextlib import suppress
 from pathlib import Path
 
 from tests.support.machine import MEMORY
-from tests.support.processes import HOST, until
+from tests.support.processes import HOST
 from tests.support.servers import Server
+from tests.support.waiting import until
 
 NOBODY = 65534
 

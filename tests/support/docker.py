@@ -21,9 +21,10 @@ from urllib.parse import urlencode
 
 import pytest
 
-from tests.support.processes import read_all, until
+from tests.support.processes import read_all
 from tests.support.programs import SYSTEM
 from tests.support.servers import Server
+from tests.support.waiting import until
 
 needs_docker = [
     pytest.mark.needs("dockerd", "docker-registry", "busybox", "ip"),

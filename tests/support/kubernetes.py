@@ -20,8 +20,8 @@ from tests.support.certificates import Authority
 from tests.support.cloud_api import write_kubeconfig
 from tests.support.etcd import Etcd
 from tests.support.forked import ROOT
-from tests.support.processes import until
 from tests.support.servers import Server
+from tests.support.waiting import until
 
 _ADMIN: Final = "admin-token"
 REAL: Final = shutil.which("kube-apiserver") is not None

@@ -30,7 +30,8 @@ from dkronpy.store.contract import Delete, Operation, Put
 from dkronpy.store.embedded.store import SqliteStore
 from tests.support.api_node import NODE, ApiNode, api_node
 from tests.support.forked import ROOT
-from tests.support.processes import HOST, free_port, until
+from tests.support.processes import HOST, free_port
+from tests.support.waiting import until
 
 JOBS = 10_000
 VIEWS = {

@@ -15,35 +15,20 @@ import socket
 import subprocess
 import time
 from collections import deque
-from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from collections.abc import Generator, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from dkronpy.model.execution import State
 from dkronpy.model.times import parse_rfc3339
 from tests.support import forked
+from tests.support.waiting import WaitTimeout, until
 
 HOST: Final = "127.0.0.1"
 SECOND: Final = 1_000_000_000
 _PORTS: Final = range(20_000, 32_000)  # below the ports that Linux uses for outgoing connections
-
-T = TypeVar("T")
-
-
-def until(look: Callable[[], T | None], within: float, what: str) -> T:
-    """Call `look` repeatedly, less often after a while, until it returns something true, and return that. Raises
-    AssertionError after `within` seconds."""
-    begun = time.monotonic()
-    while True:
-        found = look()
-        if found:
-            return found
-        waited = time.monotonic() - begun
-        assert waited < within, f"not within {within:g} s: {what} (last seen: {found!r})"
-        time.sleep(min(max(waited / 10, 0.03), 0.15))
-
 
 _KEPT: Final = 400
 """The number of most recent ports that are not handed out again."""
@@ -164,7 +149,7 @@ class Agent:
         try:
             return self.process.wait(within)
         except subprocess.TimeoutExpired:
-            raise AssertionError(f"the agent still runs after {within:g} s") from None
+            raise WaitTimeout(within, "the agent ends") from None
 
     def terminate(self, within: float = 30) -> int:
         """Send SIGTERM and return the exit code."""

@@ -28,8 +28,8 @@ import pytest
 from dkronpy.model.times import parse_rfc3339
 from dkronpy.model.units import SECOND
 from dkronpy.schedule.zones import zone
-from tests.support.processes import until
 from tests.support.programs import SYSTEM
+from tests.support.waiting import WaitTimeout, until
 from tests.support.wall_clock import WallClock
 
 NEEDS = pytest.mark.needs("debian-cron", "libfaketimeMT.so.1")
@@ -163,7 +163,8 @@ class RealCron:
                 if len(children) <= len(os.listdir(self.root / "run/slow")):
                     self._log()
                     return sleeps
-            assert time.monotonic() < deadline, "cron doesn't come to rest"
+            if time.monotonic() > deadline:
+                raise WaitTimeout(120, "cron comes to rest")
             time.sleep(0.0005)
 
     # ---- The syslog service, which writes traditional times, without year and zone.

@@ -12,8 +12,9 @@ from typing import ClassVar
 from dkronpy.store.contract import StoreAccess
 from dkronpy.store.redis.machines import parsed
 from dkronpy.store.redis.store import RedisStore
-from tests.support.processes import HOST, free_port, until
+from tests.support.processes import HOST, free_port
 from tests.support.servers import CALM, StoreServer
+from tests.support.waiting import until
 
 
 class Redis(StoreServer):

@@ -6,17 +6,17 @@ import asyncio
 import random
 import subprocess
 import time
-from collections.abc import AsyncGenerator, Callable, Generator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Generator, Mapping, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from dkronpy.gossip.codec.messages import Address
 from dkronpy.gossip.gossip import Gossip, GossipSettings
 from dkronpy.gossip.profile import LOCAL, Profile
 from dkronpy.model.member import Member, MemberStatus
 from tests.support.processes import HOST, free_port
+from tests.support.waiting import eventually
 
 
 @dataclass
@@ -55,7 +55,7 @@ class SerfAgent:
         async def seen() -> bool:
             return (await self.members()).get(name, ("", {}))[0] == status
 
-        await eventually(seen, f"{name} is not {status} for {self.name}", seconds)
+        await eventually(seen, seconds, f"{name} is {status} for {self.name}")
 
     def logged(self) -> str:
         return self.log.read_text()
@@ -106,7 +106,7 @@ class OurNode:
             member = self.members().get(name)
             return member is not None and member.status is status
 
-        await eventually(seen, f"{name} is not {status.name}", seconds)
+        await eventually(seen, seconds, f"{name} is {status.name}")
 
     async def vanish(self) -> None:
         """Stop without telling the others, like kill -9."""
@@ -150,14 +150,6 @@ async def our_node(
         await node.vanish()
     if not node.running.cancelled():
         node.running.result()
-
-
-async def eventually(done: Callable[[], Any], otherwise: str, seconds: float = 60) -> None:
-    """Wait until the awaitable that `done` returns is true."""
-    until = asyncio.get_running_loop().time() + seconds
-    while not await done():
-        assert asyncio.get_running_loop().time() < until, f"{otherwise} after {seconds} s"
-        await asyncio.sleep(0.05)
 
 
 def serf_options(key: str | None, options: Sequence[str] = ()) -> list[str]:

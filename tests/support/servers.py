@@ -13,7 +13,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar, Final, Self, TypeVar
 
 from tests.support.machine import MEMORY
-from tests.support.processes import HOST, free_port, until
+from tests.support.processes import HOST, free_port
+from tests.support.waiting import until
 
 if TYPE_CHECKING:
     from dkronpy.store.contract import Store

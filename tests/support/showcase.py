@@ -9,7 +9,8 @@ from typing import Any
 
 from dkronpy.model.times import rfc3339
 from tests.support.cluster import ClusterNode
-from tests.support.processes import SECOND, until
+from tests.support.processes import SECOND
+from tests.support.waiting import until
 
 MINUTE, HOUR, DAY = 60, 3600, 86400
 RUNS = 69

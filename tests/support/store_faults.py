@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final, Self, TypeVar
 import pytest
 
 from dkronpy.store.contract import Compacted, Guard, OutcomeUnknown, Put, Unavailable
+from tests.support.waiting import eventually
 
 if TYPE_CHECKING:
     from dkronpy.store.contract import Event, Store
@@ -42,12 +43,6 @@ async def answered(ask: Callable[[], Awaitable[T]]) -> T:
             if asyncio.get_running_loop().time() > deadline:
                 raise
             await asyncio.sleep(0.05)
-
-
-async def wait_for(check: Callable[[], Awaitable[bool]]) -> None:
-    async with asyncio.timeout(WITHIN):
-        while not await check():  # noqa: ASYNC110 -- the condition depends on another process
-            await asyncio.sleep(0.01)
 
 
 async def soon(store: Store, key: str = "works") -> int:
@@ -86,7 +81,7 @@ class Writers:
             assert not any(task.done() for task in self._tasks), self._tasks
             return len(self.answered) >= goal
 
-        await wait_for(answered)
+        await eventually(answered)
 
     async def stop(self) -> None:
         for task in self._tasks:
@@ -153,7 +148,7 @@ class Follower:
             assert not self.task.done(), self.task
             return bool(self.events) and self.events[-1].revision >= revision
 
-        await wait_for(caught_up)
+        await eventually(caught_up)
 
     async def compacted(self) -> None:
         """Wait until it ends with Compacted."""

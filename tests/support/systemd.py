@@ -14,9 +14,9 @@ from typing import Final, Self
 
 import pytest
 
-from tests.support.processes import until
 from tests.support.programs import SYSTEM
 from tests.support.servers import Server
+from tests.support.waiting import until
 
 _BOOT: Final = """
 set -e

@@ -13,7 +13,7 @@ import pytest
 from tests.support.browser import Browser
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.packages import install
-from tests.support.processes import until
+from tests.support.waiting import until
 
 PACKAGE = '''
 from pathlib import Path

@@ -14,7 +14,8 @@ from selenium.webdriver.common.keys import Keys
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.cluster.dashboard.test_forms import choose, shows_error, value
 from tests.support.browser import PHONE, WIDE, Browser
-from tests.support.processes import HOST, Agent, until
+from tests.support.processes import HOST, Agent
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.timeout(600), pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")]
 

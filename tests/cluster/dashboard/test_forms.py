@@ -8,7 +8,7 @@ import pytest
 
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.support.browser import PHONE, WIDE, Browser
-from tests.support.processes import until
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.timeout(600), pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")]
 

@@ -16,7 +16,8 @@ from dkronpy.model.times import rfc3339
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.support.browser import PHONE, WIDE, Browser
 from tests.support.forked import ROOT
-from tests.support.processes import HOST, SECOND, until
+from tests.support.processes import HOST, SECOND
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 

@@ -13,7 +13,7 @@ from selenium.webdriver.common.keys import Keys
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.support.browser import Browser
 from tests.support.cluster import Cluster
-from tests.support.processes import until
+from tests.support.waiting import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -8,8 +8,8 @@ from collections.abc import Generator
 import pytest
 
 from tests.cluster.dashboard.conftest import Dashboard
-from tests.support.processes import until
 from tests.support.receiver import Receiver, receiver
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 

@@ -11,8 +11,9 @@ from tests.cluster.dashboard.conftest import Dashboard
 from tests.cluster.dashboard.test_forms import choose, shows_error, value
 from tests.cluster.dashboard.test_views import COLOUR_RULES
 from tests.support.browser import PHONE, WIDE, Browser
-from tests.support.processes import HOST, Agent, until
+from tests.support.processes import HOST, Agent
 from tests.support.receiver import receiver
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 

@@ -11,7 +11,8 @@ from selenium.webdriver.common.action_chains import ActionChains
 
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.support.browser import PHONE, WIDE
-from tests.support.processes import HOST, Agent, until
+from tests.support.processes import HOST, Agent
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 

@@ -10,8 +10,9 @@ from tests.cluster.dashboard.conftest import Dashboard
 from tests.cluster.dashboard.test_on_call import check_looks
 from tests.support.browser import Browser
 from tests.support.hand import Hand
-from tests.support.processes import HOST, Agent, until
+from tests.support.processes import HOST, Agent
 from tests.support.receiver import receiver
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 

@@ -10,7 +10,7 @@ from selenium.webdriver.common.action_chains import ActionChains
 
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.support.browser import PHONE, WIDE, Browser
-from tests.support.processes import until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 

@@ -10,7 +10,7 @@ from tests.cluster.dashboard.conftest import Dashboard
 from tests.cluster.dashboard.test_access import Guarded, guarded
 from tests.cluster.dashboard.test_forms import value
 from tests.support.browser import PHONE, WIDE, Browser
-from tests.support.processes import until
+from tests.support.waiting import until
 
 __all__ = ["guarded"]
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.cluster.dashboard.test_jobs import rows
-from tests.support.processes import until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 

@@ -13,7 +13,7 @@ from dkronpy.model.units import DAY, HOUR, MINUTE
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.support.browser import PHONE, WIDE, Browser
 from tests.support.hand import Hand
-from tests.support.processes import until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 

@@ -11,7 +11,8 @@ import pytest
 
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.support.certificates import Authority
-from tests.support.processes import HOST, Agent, until
+from tests.support.processes import HOST, Agent
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 

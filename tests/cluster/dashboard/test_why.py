@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from tests.cluster.dashboard.conftest import Dashboard
-from tests.support.processes import until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 

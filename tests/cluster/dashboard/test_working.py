@@ -8,7 +8,7 @@ import re
 import pytest
 
 from tests.cluster.dashboard.conftest import Dashboard
-from tests.support.processes import until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 

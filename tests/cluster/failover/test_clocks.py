@@ -12,7 +12,8 @@ from dkronpy.model.times import parse_rfc3339
 from tests.cluster.failover.conftest import REPEATS, TAGS
 from tests.cluster.failover.judging import Fault, judge_fault
 from tests.support.cluster import Cluster, ClusterNode, Verdict
-from tests.support.processes import SECOND, until
+from tests.support.processes import SECOND
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd", "libfaketimeMT.so.1")
 

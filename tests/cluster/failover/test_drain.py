@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from tests.support.cluster import Cluster
-from tests.support.processes import until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

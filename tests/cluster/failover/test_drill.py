@@ -14,7 +14,7 @@ import pytest
 
 from dkronpy.cli.main import main
 from tests.support.cluster import Cluster, ClusterNode
-from tests.support.processes import until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

@@ -20,7 +20,8 @@ from tests.cluster.failover.conftest import REPEATS
 from tests.conftest import FULL
 from tests.support.cluster import Cluster
 from tests.support.machine import measured
-from tests.support.processes import SECOND, until
+from tests.support.processes import SECOND
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

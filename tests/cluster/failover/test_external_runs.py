@@ -14,7 +14,8 @@ import pytest
 
 from dkronpy.model.times import parse_rfc3339, rfc3339
 from tests.support.cluster import Cluster
-from tests.support.processes import SECOND, until
+from tests.support.processes import SECOND
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

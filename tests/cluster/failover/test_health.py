@@ -15,7 +15,7 @@ from dkronpy.api.sign_in.routes import BROWSED
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.databases import Postgres
 from tests.support.operations import specification
-from tests.support.processes import until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

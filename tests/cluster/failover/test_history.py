@@ -14,7 +14,8 @@ from tests.conftest import FULL
 from tests.support.cluster import Cluster
 from tests.support.databases import Postgres
 from tests.support.machine import measured
-from tests.support.processes import SECOND, until
+from tests.support.processes import SECOND
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

@@ -16,8 +16,8 @@ from tests.support.certificates import Authority
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.etcd import running_cluster
 from tests.support.mail_server import MailServer, mail_server
-from tests.support.processes import until
 from tests.support.small_disk import mounted
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

@@ -8,8 +8,8 @@ from collections.abc import Callable
 import pytest
 
 from tests.support.cluster import Cluster
-from tests.support.processes import until
 from tests.support.receiver import Receiver, receiver
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

@@ -10,7 +10,8 @@ import pytest
 
 from dkronpy.client import Client
 from tests.support.cluster import Cluster
-from tests.support.processes import HOST, Agent, until
+from tests.support.processes import HOST, Agent
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

@@ -13,7 +13,7 @@ import pytest
 from dkronpy.history.store.history import OUTPUT_LIMIT
 from dkronpy.model.execution import State
 from tests.support.cluster import Cluster, ClusterNode
-from tests.support.processes import until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

@@ -17,8 +17,9 @@ from aiohttp import ClientSession, WSMsgType
 from dkronpy.model.times import rfc3339
 from dkronpy.rpc.channel import NONCE_BYTES, ChannelError, Hello, Secret, Welcome, greet
 from tests.support.cluster import Cluster, ClusterNode
-from tests.support.processes import HOST, SECOND, until
+from tests.support.processes import HOST, SECOND
 from tests.support.serf import serf_agent
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd", "serf")
 

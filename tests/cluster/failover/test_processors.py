@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from tests.support.cluster import Cluster
-from tests.support.processes import until
 from tests.support.receiver import receiver
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

@@ -13,8 +13,9 @@ import yaml
 
 from dkronpy.model.execution import State
 from tests.support.cluster import Cluster
-from tests.support.processes import HOST, free_port, until
+from tests.support.processes import HOST, free_port
 from tests.support.prometheus import ask
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd", "prometheus")
 

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from tests.support.cluster import Cluster, ClusterNode
-from tests.support.processes import until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

@@ -15,7 +15,7 @@ from tests.cluster.failover.conftest import TAGS
 from tests.conftest import FULL
 from tests.support.cluster import Cluster, Verdict
 from tests.support.machine import measured
-from tests.support.processes import until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

@@ -16,7 +16,7 @@ from tests.cluster.failover.conftest import REPEATS, TAGS
 from tests.cluster.failover.judging import AFTER, BEFORE
 from tests.support.cluster import Cluster, Verdict
 from tests.support.machine import measured
-from tests.support.processes import until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

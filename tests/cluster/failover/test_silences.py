@@ -10,8 +10,8 @@ import pytest
 
 from tests.cluster.failover.test_notifications import fail
 from tests.support.cluster import Cluster
-from tests.support.processes import until
 from tests.support.receiver import Receiver, receiver
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 PUBLIC = "http://cron.example"

@@ -14,10 +14,10 @@ import pytest
 from dkronpy.catalog.keys import Keys
 from dkronpy.store.redis.data import COMMIT
 from tests.support.cluster import Cluster, ClusterNode, Verdict
-from tests.support.processes import until
 from tests.support.proxy import Proxy
 from tests.support.store_faults import opened
 from tests.support.stores import SERVERS
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.needs("etcd"), pytest.mark.full]
 

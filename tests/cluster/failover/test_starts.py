@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import Any
 
 from tests.support.cluster import Cluster
-from tests.support.processes import until
 from tests.support.small_disk import mounted
+from tests.support.waiting import until
 
 
 def add_job(cluster: Cluster, tags: dict[str, str], schedule: str = "@manually", **config: str) -> None:

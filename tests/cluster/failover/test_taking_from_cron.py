@@ -15,8 +15,9 @@ from dkronpy.model.times import parse_rfc3339
 from dkronpy.model.units import SECOND
 from dkronpy.moving.schedulers.crontabs import GIVEN_BACK
 from tests.support.cluster import Cluster, ClusterNode
-from tests.support.processes import HOST, until
+from tests.support.processes import HOST
 from tests.support.real_cron import MINUTE, NEEDS, RealCron
+from tests.support.waiting import until
 
 pytestmark = [NEEDS, pytest.mark.needs("etcd")]
 

@@ -15,7 +15,8 @@ import pytest
 
 from tests.support.certificates import Authority, make_certificates
 from tests.support.cluster import Cluster, ClusterNode
-from tests.support.processes import HOST, until
+from tests.support.processes import HOST
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

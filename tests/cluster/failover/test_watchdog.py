@@ -12,8 +12,8 @@ import pytest
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.impatient import LASTING
 from tests.support.mail_server import MailServer, mail_server
-from tests.support.processes import until
 from tests.support.receiver import Receiver, receiver
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

@@ -21,6 +21,7 @@ from dkronpy.moving.switcher import Switcher
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.support.api_node import NODE, ApiNode
 from tests.support.signed_in import SignedIn
+from tests.support.waiting import waiting
 
 COUNTERPART = {"scheduler": "cron", "name": "date", "place": "/etc/crontab"}
 
@@ -58,7 +59,7 @@ class Stage:
             return next(move for move in await response.json() if move["job_name"] == name)
 
     async def until(self, name: str = "a", **wanted: Any) -> dict[str, Any]:
-        async with asyncio.timeout(60):
+        async with waiting(60, f"the move has {wanted}"):
             while not wanted.items() <= (move := await self.move(name)).items():
                 self.node.now += SECOND // 2 + 7
                 for job in list(self.node.mirror.jobs.values()):

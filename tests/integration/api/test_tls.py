@@ -22,7 +22,8 @@ from dkronpy.client import AsyncClient, Client, ClientError, Refused, Untrusted
 from dkronpy.tls.pem import BadCertificate
 from tests.support.api_node import api_node
 from tests.support.certificates import HOUR, Authority
-from tests.support.processes import HOST, free_port, until
+from tests.support.processes import HOST, free_port
+from tests.support.waiting import until
 
 Ask = Callable[..., Any]
 

@@ -17,7 +17,8 @@ from typing import Any
 import pytest
 
 from tests.integration.cli.conftest import Dkron
-from tests.support.processes import HOST, Agent, until
+from tests.support.processes import HOST, Agent
+from tests.support.waiting import until
 
 JOBS = """
 name: backup

@@ -12,7 +12,8 @@ from dkronpy.client import Client
 from dkronpy.model.times import rfc3339
 from tests.integration.cli.conftest import Dkron
 from tests.support.fake_api import serving
-from tests.support.processes import HOST, Agent, until
+from tests.support.processes import HOST, Agent
+from tests.support.waiting import until
 
 
 @pytest.fixture

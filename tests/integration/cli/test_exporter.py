@@ -18,7 +18,8 @@ from dkronpy.cli.main import main
 from dkronpy.history.sqlite.history import SqliteHistory
 from dkronpy.metrics.job_metrics import fold
 from dkronpy.model.figures import Figures, JobFigures
-from tests.support.processes import free_port, until
+from tests.support.processes import free_port
+from tests.support.waiting import until
 
 EXPORTER = (sys.executable, "-P", "-m", "dkronpy", "exporter")
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("DKRON")}

@@ -27,8 +27,9 @@ from tests.support.dkron_data import (
     unpack_data_dir,
 )
 from tests.support.fake_api import problem, serving
-from tests.support.processes import HOST, Agent, until
+from tests.support.processes import HOST, Agent
 from tests.support.redis import Redis
+from tests.support.waiting import until
 
 
 @pytest.fixture

@@ -17,7 +17,8 @@ from dkronpy.importing.plan import Plan, carry_out, plans
 from dkronpy.importing.sides import Sides
 from dkronpy.model.moving import Counterpart, OldScheduler
 from tests.integration.cli.conftest import Dkron
-from tests.support.processes import HOST, Agent, until
+from tests.support.processes import HOST, Agent
+from tests.support.waiting import until
 
 COUNTERPART = Counterpart(OldScheduler.CRON, "true", schedule="@yearly")
 

@@ -7,7 +7,7 @@ import hashlib
 import json
 import os
 import time
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterator
+from collections.abc import AsyncGenerator, AsyncIterator, Iterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
@@ -24,6 +24,7 @@ from dkronpy.store.contract import Unavailable
 from tests.integration.api.conftest import problem
 from tests.support.api_node import ApiNode, api_node
 from tests.support.memory_store import MemoryStore
+from tests.support.waiting import eventually
 
 TWO: dict[str, Any] = {
     "jobs": {"Report": {"command": "report", "schedule": "H H * * *"}, "b": {"command": "b"}},
@@ -63,12 +64,6 @@ async def running(*directories: JobWatcher) -> AsyncGenerator[None]:
                 await task
 
 
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(60):
-        while not condition():  # noqa: ASYNC110
-            await asyncio.sleep(0.005)
-
-
 def write(path: Path, config: object, name: str = "dsari.json") -> None:
     """Replace the file as an editor does: atomically, and with a new time."""
     path.mkdir(exist_ok=True, parents=True)
@@ -96,7 +91,7 @@ async def test_jobs_follow_the_directory(node: ApiNode, tmp_path: Path) -> None:
     write(path, TWO)
     one = directory(node, path)
     async with running(one):
-        await until(lambda: one.report.state is SourceState.APPLIED)
+        await eventually(lambda: one.report.state is SourceState.APPLIED)
         assert held(node) == {"report": "report", "b": "b"}
         assert {job.value.source for job in node.mirror.jobs.values()} == {str(path)}
         assert node.mirror.concurrency_groups["db"].value.max == 2
@@ -105,12 +100,12 @@ async def test_jobs_follow_the_directory(node: ApiNode, tmp_path: Path) -> None:
         write(path, TWO)
         one.reload()
         before = one.report.at
-        await until(lambda: one.report.at > before)
+        await eventually(lambda: one.report.at > before)
         assert {name: job.revision for name, job in node.mirror.jobs.items()} == revisions, (
             "unchanged files should not change the jobs"
         )
         write(path, {"jobs": {"b": {"command": "changed"}, "c": {"command": "c"}}})
-        await until(lambda: held(node) == {"b": "changed", "c": "c"})
+        await eventually(lambda: held(node) == {"b": "changed", "c": "c"})
         edits = await node.catalog.jobs.edits("b")
         assert [edit.by for edit in edits] == [f"directory {path} on n1"] * 2
 
@@ -123,10 +118,10 @@ async def test_a_missing_job_is_disabled_until_it_is_back(
     write(path, TWO)
     one = directory(node, path)
     async with running(one), TestClient(TestServer(node.app)) as api:
-        await until(lambda: one.report.state is SourceState.APPLIED)
+        await eventually(lambda: one.report.state is SourceState.APPLIED)
         before = node.mirror.jobs["report"].value
         write(path, {"jobs": {"b": {"command": "b"}}})
-        await until(lambda: node.mirror.concurrency_groups["db"].value.removed_from)
+        await eventually(lambda: node.mirror.concurrency_groups["db"].value.removed_from)
         off = node.mirror.jobs["report"].value
         assert off == msgspec.structs.replace(
             before, since=off.since, disabled=True, source="", removed_from=str(path)
@@ -141,10 +136,10 @@ async def test_a_missing_job_is_disabled_until_it_is_back(
         assert told["definition_by"] == f"directory {path} on n1"
 
         write(path, TWO)
-        await until(lambda: held(node) == {"report": "report", "b": "b"})
+        await eventually(lambda: held(node) == {"report": "report", "b": "b"})
         back = node.mirror.jobs["report"].value
         assert back == msgspec.structs.replace(before, since=back.since)
-        await until(lambda: node.mirror.concurrency_groups["db"].value.source == str(path))
+        await eventually(lambda: node.mirror.concurrency_groups["db"].value.source == str(path))
     said = [(record.job, record.getMessage()) for record in caplog.records if hasattr(record, "job")]
     assert said == [
         ("report", "job is no longer in its directory: disabled until it is back; its history is kept"),
@@ -160,17 +155,17 @@ async def test_a_briefly_missing_job_stays_enabled(
     write(path, TWO)
     one = directory(node, path)
     async with running(one):
-        await until(lambda: one.report.state is SourceState.APPLIED)
+        await eventually(lambda: one.report.state is SourceState.APPLIED)
         revisions = {name: job.revision for name, job in node.mirror.jobs.items()}
         write(path, {"jobs": {"b": {"command": "b"}}})
-        await until(lambda: one.report.jobs == ("b",))
+        await eventually(lambda: one.report.jobs == ("b",))
         write(path, TWO)
         one.reload()
-        await until(lambda: one.report.jobs == ("b", "report"))
+        await eventually(lambda: one.report.jobs == ("b", "report"))
         assert {name: job.revision for name, job in node.mirror.jobs.items()} == revisions
         write(path, {"jobs": {"b": {"command": "b"}}})
         one.reload()  # does not wait for the retry
-        await until(lambda: held(node) == {"b": "b"})
+        await eventually(lambda: held(node) == {"b": "b"})
 
 
 async def test_anyone_can_change_a_missing_job(node: ApiNode, tmp_path: Path) -> None:
@@ -179,9 +174,9 @@ async def test_anyone_can_change_a_missing_job(node: ApiNode, tmp_path: Path) ->
     write(path, {"jobs": {"b": {"command": "b"}, **jobs}})
     one = directory(node, path)
     async with running(one), TestClient(TestServer(node.app)) as api:
-        await until(lambda: len(held(node)) == 5)
+        await eventually(lambda: len(held(node)) == 5)
         write(path, {"jobs": {"b": {"command": "b"}}})
-        await until(lambda: held(node) == {"b": "b"})
+        await eventually(lambda: held(node) == {"b": "b"})
         async with api.delete("/v1/jobs/deleted") as response:
             assert response.status == 200
         async with api.post("/v1/jobs/enabled/toggle") as response:
@@ -191,10 +186,10 @@ async def test_anyone_can_change_a_missing_job(node: ApiNode, tmp_path: Path) ->
             assert [(await response.json())[field] for field in ("disabled", "removed_from")] == [False, ""]
         write(other, {"jobs": {"moved": {"command": "moved"}}})
         async with running(directory(node, other)):
-            await until(lambda: held(node) == {"b": "b", "enabled": "enabled", "written": "new", "moved": "moved"})
+            await eventually(lambda: held(node) == {"b": "b", "enabled": "enabled", "written": "new", "moved": "moved"})
         assert node.mirror.jobs["moved"].value.source == str(other)
         write(path, {"jobs": {"b": {"command": "b"}, **jobs}})
-        await until(lambda: "deleted" in node.mirror.jobs and one.report.problems)
+        await eventually(lambda: "deleted" in node.mirror.jobs and one.report.problems)
         assert [problem.partition(":")[0] for problem in one.report.problems] == ["job moved", "job written"]
         assert node.mirror.jobs["enabled"].value.source == str(path), "an equal job should belong to the directory"
 
@@ -204,15 +199,15 @@ async def test_jobs_keep_their_names_beside_similar_ones(node: ApiNode, tmp_path
     dotted, dashed = {"web.backup": {"command": "dotted"}}, {"web-backup": {"command": "dashed"}}
     write(path, {"jobs": dotted})
     async with running(directory(node, path)):
-        await until(lambda: held(node) == {"web-backup": "dotted"})
+        await eventually(lambda: held(node) == {"web-backup": "dotted"})
         write(path, {"jobs": {**dashed, **dotted}})
-        await until(lambda: held(node) == {"web-backup": "dotted", "web-backup-2": "dashed"})
+        await eventually(lambda: held(node) == {"web-backup": "dotted", "web-backup-2": "dashed"})
         write(path, {"jobs": dashed})
-        await until(lambda: held(node) == {"web-backup-2": "dashed"})
+        await eventually(lambda: held(node) == {"web-backup-2": "dashed"})
     assert node.mirror.jobs["web-backup-2"].value.hash_id == "web-backup"
     async with running(directory(node, path, "n2")):
         write(path, {"jobs": {**dashed, **dotted}})
-        await until(lambda: held(node) == {"web-backup": "dotted", "web-backup-2": "dashed"})
+        await eventually(lambda: held(node) == {"web-backup": "dotted", "web-backup-2": "dashed"})
 
 
 async def test_missing_jobs_can_be_deleted(node: ApiNode, tmp_path: Path) -> None:
@@ -220,13 +215,13 @@ async def test_missing_jobs_can_be_deleted(node: ApiNode, tmp_path: Path) -> Non
     write(path, TWO)
     one = directory(node, path)
     async with running(one):
-        await until(lambda: one.report.state is SourceState.APPLIED)
+        await eventually(lambda: one.report.state is SourceState.APPLIED)
         write(path, {"jobs": {"b": {"command": "b"}}})
-        await until(lambda: node.mirror.concurrency_groups["db"].value.removed_from)
+        await eventually(lambda: node.mirror.concurrency_groups["db"].value.removed_from)
     async with running(directory(node, path, delete=True)):
-        await until(lambda: "report" not in node.mirror.jobs and "db" not in node.mirror.concurrency_groups)
+        await eventually(lambda: "report" not in node.mirror.jobs and "db" not in node.mirror.concurrency_groups)
         write(path, {"jobs": {}})
-        await until(lambda: not node.mirror.jobs)
+        await eventually(lambda: not node.mirror.jobs)
 
 
 async def test_servers_of_the_previous_version_delete_nothing(node: ApiNode, tmp_path: Path) -> None:
@@ -234,7 +229,7 @@ async def test_servers_of_the_previous_version_delete_nothing(node: ApiNode, tmp
     write(path, TWO)
     one = directory(node, path)
     async with running(one):
-        await until(lambda: one.report.state is SourceState.APPLIED)
+        await eventually(lambda: one.report.state is SourceState.APPLIED)
     record = node.mirror.sources[str(path)].value
     merged = read(path)
     plain = hashlib.sha256(f"dsari.json\0{(path / 'dsari.json').stat().st_size}\0".encode())
@@ -257,11 +252,11 @@ async def test_the_newest_release_decides_how_shared_files_are_read(node: ApiNod
     assert await older(written)
     one = directory(node, path, "new")
     async with running(one):
-        await until(lambda: one.report.state is SourceState.APPLIED)
+        await eventually(lambda: one.report.state is SourceState.APPLIED)
         assert held(node) == {"a": "release 1.10"}
         assert not await older(written + 365 * 86_400 * 10**9), "it would change the jobs back"
         write(path, "jobs: {a: {command: release 1.20}}", "dsari.yaml")
-        await until(lambda: held(node) == {"a": "release 1.20"})
+        await eventually(lambda: held(node) == {"a": "release 1.20"})
 
 
 async def test_an_invalid_directory_changes_nothing(node: ApiNode, tmp_path: Path) -> None:
@@ -269,8 +264,8 @@ async def test_an_invalid_directory_changes_nothing(node: ApiNode, tmp_path: Pat
     write(path, TWO)
     one = directory(node, path)
     async with running(one):
-        await until(lambda: held(node))
-        await until(lambda: one.report.state is SourceState.APPLIED)
+        await eventually(lambda: held(node))
+        await eventually(lambda: one.report.state is SourceState.APPLIED)
         for content, told in (
             ("{", "dsari.json: line 1, column 2"),
             ({"jobs": {"b": {"command": "b", "schedule": "never"}}}, "dsari.json: jobs.b.schedule: "),
@@ -279,21 +274,23 @@ async def test_an_invalid_directory_changes_nothing(node: ApiNode, tmp_path: Pat
             ({"jobs": None}, "jobs: has no value"),
         ):
             write(path, content)
-            await until(lambda told=told: one.report.state is SourceState.REFUSED and told in one.report.problems[0])
+            await eventually(
+                lambda told=told: one.report.state is SourceState.REFUSED and told in one.report.problems[0]
+            )
             assert held(node) == {"report": "report", "b": "b"}
             assert one.report.jobs == ("b", "report")
         os.remove(path / "dsari.json")
-        await until(lambda: "contains no dsari.yaml" in one.report.problems[0])
+        await eventually(lambda: "contains no dsari.yaml" in one.report.problems[0])
         assert len(node.mirror.jobs) == 2
         write(path, "", "dsari.yaml")
-        await until(lambda: "dsari.yaml: is empty" in one.report.problems[0])
+        await eventually(lambda: "dsari.yaml: is empty" in one.report.problems[0])
         assert len(held(node)) == 2
         os.remove(path / "dsari.yaml")
         write(path, {"jobs": {"b": {"command": "b"}}})
-        await until(lambda: held(node) == {"b": "b"})
-        await until(lambda: one.report.problems == ())
+        await eventually(lambda: held(node) == {"b": "b"})
+        await eventually(lambda: one.report.problems == ())
         write(path, {"jobs": {}})
-        await until(lambda: held(node) == {})
+        await eventually(lambda: held(node) == {})
 
 
 async def test_parents_are_created_first_and_deleted_last(node: ApiNode, tmp_path: Path) -> None:
@@ -303,17 +300,17 @@ async def test_parents_are_created_first_and_deleted_last(node: ApiNode, tmp_pat
     write(path, {"jobs": jobs | {"d": {"command": "d"}, "e": {"command": "e", "dkron": {"parent_job": "nobody"}}}})
     one = directory(node, path)
     async with running(one):
-        await until(lambda: one.report.state is SourceState.APPLIED)
+        await eventually(lambda: one.report.state is SourceState.APPLIED)
         assert set(held(node)) == {"a", "b", "c", "d"}
         assert len(one.report.problems) == 1
         assert "job e: " in one.report.problems[0]
         write(path, {"jobs": {"b": jobs["b"]}})
-        await until(lambda: held(node) == {"b": "b"})
-        await until(lambda: one.report.problems)
+        await eventually(lambda: held(node) == {"b": "b"})
+        await eventually(lambda: one.report.problems)
         assert one.report.problems == (f"job b: its parent c is disabled, because it is no longer in {path}",)
     async with running(directory(node, path, delete=True)):
         write(path, {"jobs": {}})
-        await until(lambda: not node.mirror.jobs)
+        await eventually(lambda: not node.mirror.jobs)
 
 
 async def test_only_the_directory_changes_its_jobs(node: ApiNode, tmp_path: Path) -> None:
@@ -321,7 +318,7 @@ async def test_only_the_directory_changes_its_jobs(node: ApiNode, tmp_path: Path
     write(path, TWO)
     one = directory(node, path)
     async with running(one), TestClient(TestServer(node.app)) as api:
-        await until(lambda: one.report.state is SourceState.APPLIED)
+        await eventually(lambda: one.report.state is SourceState.APPLIED)
         async with api.get("/v1/jobs/b") as response:
             document = await response.json()
         assert document["source"] == str(path)
@@ -344,7 +341,7 @@ async def test_only_the_directory_changes_its_jobs(node: ApiNode, tmp_path: Path
             assert response.status == 200
         before = one.report.at
         one.reload()
-        await until(lambda: one.report.at > before)
+        await eventually(lambda: one.report.at > before)
         assert node.mirror.jobs["b"].value.owner == "me", "a change by a user should be kept"
         assert [told[:6] for told in one.report.problems] == ["job b:"]
         assert "exists outside this directory" in one.report.problems[0]
@@ -359,10 +356,10 @@ async def test_only_the_directory_changes_its_groups(node: ApiNode, tmp_path: Pa
     async def reloaded() -> None:
         before = one.report.at
         one.reload()
-        await until(lambda: one.report.at > before)
+        await eventually(lambda: one.report.at > before)
 
     async with running(one), TestClient(TestServer(node.app)) as api:
-        await until(lambda: one.report.state is SourceState.APPLIED)
+        await eventually(lambda: one.report.state is SourceState.APPLIED)
         async with api.get("/v1/groups/db") as response:
             assert (await response.json())["source"] == str(path)
         for method, body in (("PUT", {"max": 7}), ("DELETE", None)):
@@ -391,12 +388,12 @@ async def test_an_equal_job_is_adopted(node: ApiNode, tmp_path: Path) -> None:
     write(path, TWO)
     one = directory(node, path)
     async with running(one):
-        await until(lambda: one.report.state is SourceState.APPLIED)
+        await eventually(lambda: one.report.state is SourceState.APPLIED)
     await node.catalog.jobs.change("b", lambda job: job, by="me", take=True)
     assert node.mirror.jobs["b"].value.source == ""
     other = directory(node, path)
     async with running(other):
-        await until(lambda: other.report.state is SourceState.APPLIED)
+        await eventually(lambda: other.report.state is SourceState.APPLIED)
     assert (node.mirror.jobs["b"].value.source, other.report.problems) == (str(path), ())
 
 
@@ -407,19 +404,19 @@ async def test_the_newest_files_of_several_servers_win(node: ApiNode, tmp_path: 
     first = directory(node, old, "n1", "/etc/dsari")
     second = directory(node, new, "n2", "/etc/dsari")
     async with running(first, second):
-        await until(lambda: second.report.state is SourceState.APPLIED)
-        await until(lambda: held(node) == {"a": "new"})
+        await eventually(lambda: second.report.state is SourceState.APPLIED)
+        await eventually(lambda: held(node) == {"a": "new"})
         first.reload()  # HUP makes this server's content win
-        await until(lambda: held(node) == {"a": "old"})
+        await eventually(lambda: held(node) == {"a": "old"})
         second.reload()
-        await until(lambda: held(node) == {"a": "new"})
+        await eventually(lambda: held(node) == {"a": "new"})
     again = directory(node, old, "n1", "/etc/dsari")
     async with running(again):
-        await until(lambda: again.report.state is SourceState.OUTDATED)
+        await eventually(lambda: again.report.state is SourceState.OUTDATED)
         assert "n2 has newer files" in again.report.problems[0]
         assert held(node) == {"a": "new"}
         write(old, {"jobs": {"a": {"command": "new"}}})  # the outdated file is updated
-        await until(lambda: again.report.state is SourceState.APPLIED)
+        await eventually(lambda: again.report.state is SourceState.APPLIED)
         assert held(node) == {"a": "new"}
 
 
@@ -428,12 +425,12 @@ async def test_a_change_wins_even_if_the_files_times_are_old(node: ApiNode, tmp_
     write(path, {"jobs": {"a": {"command": "a"}}})
     one = directory(node, path)
     async with running(one):
-        await until(lambda: held(node) == {"a": "a"})
+        await eventually(lambda: held(node) == {"a": "a"})
         write(path, mounted, "config.json")
         (path / "config.json").rename(path / "dsari.json")
         os.utime(path / "dsari.json", ns=(1, 1))  # as after a late mount, or a copy that preserves times
         os.utime(path, ns=(1, 1))
-        await until(lambda: held(node) == {"b": "b"})
+        await eventually(lambda: held(node) == {"b": "b"})
     assert one.report.state is SourceState.APPLIED
 
 
@@ -444,12 +441,12 @@ async def test_a_change_while_the_server_was_down_wins_too(node: ApiNode, tmp_pa
     ahead = time.time_ns() + 365 * 86_400 * 10**9
     os.utime(path / "dsari.json", ns=(ahead, ahead))
     async with running(directory(node, path)):
-        await until(lambda: held(node) == {"a": "old"})
+        await eventually(lambda: held(node) == {"a": "old"})
     write(path, {"jobs": {"a": {"command": "new"}}})
     os.utime(path / "dsari.json")
     one = directory(node, path)
     async with running(one):
-        await until(lambda: one.report.at)
+        await eventually(lambda: one.report.at)
         assert (one.report.state, held(node)) == (SourceState.APPLIED, {"a": "new"})
 
 
@@ -467,8 +464,8 @@ async def test_an_unavailable_store_is_retried(tmp_path: Path, monkeypatch: pyte
         write(path, TWO)
         one = directory(node, path)
         async with running(one):
-            await until(lambda: one.report.state is SourceState.PENDING and one.report.problems)
-            await until(lambda: one.report.state is SourceState.APPLIED)
+            await eventually(lambda: one.report.state is SourceState.PENDING and one.report.problems)
+            await eventually(lambda: one.report.state is SourceState.APPLIED)
             assert held(node) == {"report": "report", "b": "b"}
 
 
@@ -498,10 +495,10 @@ async def test_no_directory_content_stops_the_server(
     async with running(one):
         with monkeypatch.context() as broken:
             broken.setattr(module, "load", lambda path, **_: path.nothing)
-            await until(lambda: one.report.state is SourceState.REFUSED)
+            await eventually(lambda: one.report.state is SourceState.REFUSED)
         assert "has no attribute 'nothing'" in one.report.problems[0]
         one.reload()
-        await until(lambda: one.report.state is SourceState.APPLIED)
+        await eventually(lambda: one.report.state is SourceState.APPLIED)
 
 
 async def test_included_directories_are_watched_too(node: ApiNode, tmp_path: Path) -> None:
@@ -509,9 +506,9 @@ async def test_included_directories_are_watched_too(node: ApiNode, tmp_path: Pat
     write(path, {"config_d": str(more)})
     write(more, {"jobs": {"a": {"command": "a"}}}, "a.json")
     async with running(directory(node, path)):
-        await until(lambda: held(node) == {"a": "a"})
+        await eventually(lambda: held(node) == {"a": "a"})
         write(more, {"jobs": {"a": {"command": "b"}}}, "a.json")
-        await until(lambda: held(node) == {"a": "b"})
+        await eventually(lambda: held(node) == {"a": "b"})
 
 
 async def test_servers_that_write_at_the_same_time_agree(node: ApiNode, tmp_path: Path) -> None:
@@ -520,15 +517,15 @@ async def test_servers_that_write_at_the_same_time_agree(node: ApiNode, tmp_path
     config = {"jobs": {f"j{number}": {"command": "a"} for number in range(30)}}
     write(path, config)
     async with running(*servers):
-        await until(lambda: all(one.report.state is SourceState.APPLIED for one in servers))
+        await eventually(lambda: all(one.report.state is SourceState.APPLIED for one in servers))
         assert len(node.mirror.jobs) == 30
         assert {len(await node.catalog.jobs.edits(name)) for name in node.mirror.jobs} == {1}, (
             "each job should be written once"
         )
         before = {one: one.report.digest for one in servers}
         write(path, {"jobs": {"j0": {"command": "b"}}})
-        await until(lambda: all(one.report.digest != before[one] for one in servers))
-        await until(lambda: held(node) == {"j0": "b"})
+        await eventually(lambda: all(one.report.digest != before[one] for one in servers))
+        await eventually(lambda: held(node) == {"j0": "b"})
         assert {len(await node.catalog.jobs.edits(name)) for name in node.mirror.jobs} == {2}, (
             "each job should be disabled once"
         )

@@ -19,8 +19,8 @@ import pytest
 from dkronpy.model.order import Order
 from tests.support.kubelet import Kubelet, running_kubelet
 from tests.support.kubernetes import NAMESPACE, REAL, Kubernetes, running_cluster, until_gone
-from tests.support.processes import until
 from tests.support.proxy import Proxy
+from tests.support.waiting import until
 
 _RUN = """
 import sys

@@ -42,7 +42,8 @@ from dkronpy.model.units import SECOND, parse_duration
 from tests.conftest import FULL
 from tests.support.datagrams import mutated
 from tests.support.machine import measured
-from tests.support.serf import HOST, OurNode, eventually, our_node
+from tests.support.serf import HOST, OurNode, our_node
+from tests.support.waiting import eventually
 
 PROBE = 0.2
 """Seconds between two pings."""
@@ -67,7 +68,7 @@ async def settled(nodes: Sequence[OurNode], expected: set[str]) -> None:
     async def agreed() -> bool:
         return all({name for name, member in node.members().items() if member.alive} == expected for node in nodes)
 
-    await eventually(agreed, f"not all see {expected}")
+    await eventually(agreed)
 
 
 async def test_nodes_talk_over_ipv6(tmp_path: Path) -> None:
@@ -96,7 +97,7 @@ def test_datagrams_pass_between_ipv4_and_ipv6(tmp_path: Path, loop: Callable[[],
             async def both_answer() -> bool:
                 return len((await four.gossip.query("_serf_ping", ack=True)).acks) == 2
 
-            await eventually(both_answer, "no datagram came back", 10)
+            await eventually(both_answer, 10)
 
     with asyncio.Runner(loop_factory=loop) as runner:
         runner.run(talk())
@@ -219,7 +220,7 @@ async def test_saves_members_again_after_a_failure(tmp_path: Path, monkeypatch: 
     async with our_node(tmp_path, "n1", profile=FAST) as node:
         assert await asyncio.to_thread(failed.wait, 30)
         node.gossip.set_tags({"new": "tag"})
-        await eventually(lambda: asyncio.to_thread((tmp_path / "n1" / "members.json").exists), "they are not saved")
+        await eventually(lambda: asyncio.to_thread((tmp_path / "n1" / "members.json").exists))
 
 
 async def test_a_restarted_node_tries_known_members_until_one_answers(tmp_path: Path) -> None:
@@ -228,7 +229,7 @@ async def test_a_restarted_node_tries_known_members_until_one_answers(tmp_path: 
         assert await first.gossip.join([second.address]) == 1
         await settled([first, second], {"n1", "n2"})
         remembered = tmp_path / "n1" / "members.json"
-        await eventually(lambda: asyncio.to_thread(_holds, remembered, '"n2"'), "n2 is not remembered")
+        await eventually(lambda: asyncio.to_thread(_holds, remembered, '"n2"'))
         addresses = first.address, second.address
         await first.vanish()
     async with our_node(tmp_path, "n1", address=addresses[0], profile=profile) as first:
@@ -277,7 +278,7 @@ async def test_a_resumed_node_first_reads_waiting_datagrams(tmp_path: Path, acts
 
             loop = asyncio.get_running_loop()
             loop.add_reader(other, answer_and_stop)
-            await eventually(enough, "there are too few pings", 60)
+            await eventually(enough)
             loop.remove_reader(other)
         assert node.gossip._serf._swim.nodes["other"].state is NodeState.ALIVE
         assert node.gossip.stats()["health_score"] == "0"
@@ -515,7 +516,7 @@ async def test_silent_connections_are_limited_and_dropped(tmp_path: Path, monkey
         try:
             while not await refused():  # a slow machine may drop the first before it opens the last
                 idle.append(await asyncio.open_connection(*node.address))
-            await eventually(served, "idle connections are kept", 30)
+            await eventually(served, 30)
         finally:
             for _, writer in idle:
                 writer.close()

@@ -13,7 +13,8 @@ import pytest
 
 from dkronpy.gossip.profile import LOCAL
 from dkronpy.model.member import MemberStatus
-from tests.support.serf import OurNode, SerfAgent, eventually, our_node, serf_agent, serf_options
+from tests.support.serf import OurNode, SerfAgent, our_node, serf_agent, serf_options
+from tests.support.waiting import eventually
 
 pytestmark = pytest.mark.needs("serf")
 
@@ -43,15 +44,11 @@ async def test_serf_joins_our_node_and_both_see_all_changes(tmp_path: Path, key:
 
             ours.gossip.set_tags({"role": "changed", "more": "x"})
             await serf.cli("tags", "-set=colour=red")
-            await eventually(
-                lambda: _tags(serf, "ours", {"role": "changed", "more": "x"}), "serf doesn't see our new tags"
-            )
-            await eventually(
-                lambda: _member_has(ours, "theirs", {"role": "theirs", "colour": "red"}), "ours doesn't see serf's tags"
-            )
+            await eventually(lambda: _tags(serf, "ours", {"role": "changed", "more": "x"}))
+            await eventually(lambda: _member_has(ours, "theirs", {"role": "theirs", "colour": "red"}))
 
             assert "Successfully contacted all live nodes" in await serf.cli("reachability")
-            await eventually(lambda: _estimated(serf), "serf has no coordinate of ours")
+            await eventually(lambda: _estimated(serf))
 
             await ours.gossip.leave()
             await serf.sees("ours", "left", 5)
@@ -81,7 +78,7 @@ async def test_a_killed_node_fails_and_may_return(tmp_path: Path, key: str | Non
                 for agent in (first, second):
                     await agent.sees("victim", "alive")
                 remembered = tmp_path / "victim" / "members.json"
-                await eventually(lambda: _holds(remembered, "first"), "the victim doesn't remember whom it knows")
+                await eventually(lambda: _holds(remembered, "first"))
                 address = victim.address
                 second.process.kill()
                 await victim.vanish()
@@ -142,8 +139,8 @@ async def test_queries_and_events_reach_both_sides(tmp_path: Path) -> None:
             assert set(result.acks) <= {"serf1", "serf2"}
             return set(result.acks) == {"serf1", "serf2"}
 
-        await eventually(answered, "not all answer ours")
-        await eventually(filtered, "not all whom the filter leaves answer ours")
+        await eventually(answered)
+        await eventually(filtered)
 
         await second.cli("event", "deploy", "v1")
         ours[1].gossip.event("built", b"v2")
@@ -151,8 +148,8 @@ async def test_queries_and_events_reach_both_sides(tmp_path: Path) -> None:
         async def all_heard() -> bool:
             return all(sorted(node.events) == [("built", b"v2"), ("deploy", b"v1")] for node in ours)
 
-        await eventually(all_heard, "not all have heard both events")
-        await eventually(lambda: _logged(first, "user-event: built"), "serf has not heard our event")
+        await eventually(all_heard)
+        await eventually(lambda: _logged(first, "user-event: built"))
 
 
 async def test_keys_can_be_changed_from_both_sides(tmp_path: Path) -> None:
@@ -181,7 +178,7 @@ async def test_keys_can_be_changed_from_both_sides(tmp_path: Path) -> None:
                 file = tmp_path / "ours" / "keyring.json"
                 return file.exists() and msgspec.json.decode(file.read_bytes())["keys"] == [OTHER_KEY]
 
-            await eventually(kept, "the keyring is not written down")
+            await eventually(kept)
             await ours.vanish()
             async with our_node(tmp_path, "ours", address=ours.address, key=raw(KEY)) as again:
                 await again.sees("theirs", MemberStatus.ALIVE)
@@ -222,7 +219,7 @@ async def test_serf_can_read_our_compressed_messages(tmp_path: Path) -> None:
             await serf.cli("join", str(ours.address))
             assert (await serf.members())["ours"][1] == tags
             ours.gossip.set_tags({"role": "ours", "same": "w" * 400})
-            await eventually(lambda: _tags(serf, "ours", {"role": "ours", "same": "w" * 400}), "serf misses news")
+            await eventually(lambda: _tags(serf, "ours", {"role": "ours", "same": "w" * 400}))
 
 
 async def test_the_newer_of_two_nodes_with_the_same_name_stops(tmp_path: Path) -> None:
@@ -235,7 +232,7 @@ async def test_the_newer_of_two_nodes_with_the_same_name_stops(tmp_path: Path) -
             for name in ("serf", "ours0", "ours1"):
                 await node.sees(name, MemberStatus.ALIVE)
         double = nodes.enter_context(serf_agent(tmp_path, "ours1", "-replay", f"-join={ours[0].address}"))
-        await eventually(lambda: _ended(double), "the newer one still runs", 30)
+        await eventually(lambda: _ended(double), 30)
         await serf.sees("ours1", "alive")
         assert ours[0].members()["ours1"].port == ours[1].address.port
 
@@ -263,7 +260,7 @@ async def _asked(serf: SerfAgent, expected: set[str], *query: str) -> None:
         assert acks <= expected
         return acks == expected
 
-    await eventually(all_have_it, f"not all acknowledge {query}", 60)
+    await eventually(all_have_it)
 
 
 async def _tags(serf: SerfAgent, name: str, tags: dict[str, str]) -> bool:

@@ -9,7 +9,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator
 from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Any, cast
@@ -36,6 +36,7 @@ from dkronpy.node.node import Node
 from dkronpy.planning.step import Inbox
 from dkronpy.rpc.dialer import Dialer, open_session
 from tests.support.forked import ROOT
+from tests.support.waiting import eventually
 
 SCRIPTED = "tests.support.scripted_scheduler"
 
@@ -82,14 +83,8 @@ async def pair(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncGenerato
         keeping = asyncio.create_task(keep_session(made.sessions, NodeClocks(), dialer, member, "s1", list))
         stack.push_async_callback(asyncio.wait, [keeping])
         stack.callback(keeping.cancel)
-        await until(lambda: made.node._lease_end)
+        await eventually(lambda: made.node._lease_end)
         yield made
-
-
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(50):
-        while not condition():  # noqa: ASYNC110
-            await asyncio.sleep(0.01)
 
 
 def subject(job: str, does: object = 1, scheduler: OldScheduler = OldScheduler.CRON, place: object = "") -> Subject:
@@ -142,14 +137,14 @@ async def test_changes_wait_for_each_other_but_not_for_observations(pair: Pair, 
         observation = group.create_task(pair.ask(Errand.OBSERVE, subject("a", "hang", place=observing)))
         stop = group.create_task(pair.ask(Errand.STOP, subject("b", "hang", place=stopping)))
         resumption = group.create_task(pair.ask(Errand.RESUME, subject("c", "hang", place=resuming)))
-        await until(lambda: observing.exists() and stopping.exists())
+        await eventually(lambda: observing.exists() and stopping.exists())
         assert await pair.ask(Errand.CHECK_STOP, subject("d")) == Findings(switched=(Switched("d"),))
         assert not resuming.exists()
         pair.node.detach(pair.node.session)
     why = "the connection to node n1 ended before it had answered"
     assert observation.result().observations[0].problem == why
     assert stop.result().switched[0].waiting == resumption.result().switched[0].waiting == why
-    await until(lambda: has_ended(observing) and has_ended(stopping))
+    await eventually(lambda: has_ended(observing) and has_ended(stopping))
     assert not resuming.exists()
 
 
@@ -172,9 +167,9 @@ async def test_a_process_ends_with_its_agent(tmp_path: Path) -> None:
         assert process.stdin is not None
         process.stdin.write(msgspec.json.encode(question))
         process.stdin.close()
-        await until((tmp_path / "pid").exists)
+        await eventually((tmp_path / "pid").exists)
     assert process.returncode == -signal.SIGKILL
-    await until(lambda: has_ended(tmp_path / "pid"))
+    await eventually(lambda: has_ended(tmp_path / "pid"))
 
 
 async def test_a_node_with_limits_refuses(pair: Pair) -> None:

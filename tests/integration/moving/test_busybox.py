@@ -18,9 +18,9 @@ from dkronpy.model.moving import CronKind
 from dkronpy.model.units import MINUTE
 from dkronpy.moving.schedulers.cron import CronDriver
 from tests.support.cron_machine import CronMachine, at, subjects_of
-from tests.support.processes import until
 from tests.support.programs import SYSTEM
 from tests.support.readings import command_of
+from tests.support.waiting import until
 
 COMMANDS = [
     r"""printf '%s|' "$(date -ud @0 +%F)" 'a\%b' 'c\\d' > $OUT""",

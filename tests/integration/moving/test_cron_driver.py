@@ -19,7 +19,7 @@ from dkronpy.moving.schedulers import crontab_writing
 from dkronpy.moving.schedulers.cron import CronDriver
 from dkronpy.moving.schedulers.crontab_writing import CrontabFile
 from tests.support.cron_machine import CronMachine, at, subjects_of
-from tests.support.processes import until
+from tests.support.waiting import until
 
 EACH = "* * * * * root backup\n"
 MARK = "# dkronpy took job backup at 2026-11-02T12:00:20Z: "

@@ -27,8 +27,8 @@ from dkronpy.moving.schedulers.crontabs import GIVEN_BACK
 from dkronpy.planning import switching
 from dkronpy.planning.backlog import cut
 from tests.simulation.world import World
-from tests.support.processes import until
 from tests.support.real_cron import MINUTE, NEEDS, RealCron
+from tests.support.waiting import until
 
 pytestmark = [NEEDS, pytest.mark.timeout(3600)]
 

@@ -16,8 +16,8 @@ from dkronpy.model.moving import Counterpart, OldRun, OldScheduler, Subject, Swi
 from dkronpy.model.units import SECOND
 from dkronpy.moving.schedulers.systemctl import ServiceManager
 from dkronpy.moving.schedulers.systemd import DRIVER
-from tests.support.processes import until
 from tests.support.systemd import Systemd, needs_systemd
+from tests.support.waiting import until
 
 pytestmark = needs_systemd
 

@@ -36,6 +36,7 @@ from dkronpy.node import node as node_module
 from dkronpy.node.execution_report import ExecutionReport
 from dkronpy.node.node import PART, Node, StaleEpoch
 from dkronpy.rpc.channel import MAX_FRAME, MAX_QUEUE
+from tests.support.waiting import eventually
 
 
 class Clock:
@@ -77,12 +78,6 @@ async def received(messages: list[ToLeader], kind: type[ToLeader], count: int = 
             found = [message for message in messages if isinstance(message, kind)]
             if len(found) >= count:
                 return found
-            await asyncio.sleep(0.005)
-
-
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(30):
-        while not condition():  # noqa: ASYNC110
             await asyncio.sleep(0.005)
 
 
@@ -149,13 +144,13 @@ async def test_closing_sends_the_last_acknowledgements_while_others_are_under_wa
     calls = node._client._own._calls
     os.kill(node._client.pid, signal.SIGSTOP)
     node.receive(ResultsStored((order(1).key,)))
-    await until(lambda: calls)
+    await eventually(lambda: calls)
     node.receive(ResultsStored((order(2).key,)))
     running.cancel()
     with suppress(asyncio.CancelledError):
         await running
     os.kill(node._client.pid, signal.SIGCONT)
-    await until(lambda: not calls)
+    await eventually(lambda: not calls)
     await node.close()
     await following.open()
     assert following._executions == {}
@@ -304,7 +299,7 @@ async def test_an_order_that_has_run_before_is_not_declined(node: Node, clock: C
     node.receive(Orders(node.spool, (order(1),)))
     await received(messages, Ended)
     node.receive(ResultsStored((order(1).key,)))
-    await until(lambda: not node._acks)
+    await eventually(lambda: not node._acks)
     node.receive(Orders(node.spool, (order(1),)))
     again = cast("Ended", (await received(messages, Ended, 2))[1])
     assert (again.error, again.declined) == ("it has ended already", False)

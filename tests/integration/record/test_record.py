@@ -18,8 +18,9 @@ from typing import Any
 import pytest
 
 from tests.support.fake_api import Answer, FakeServer, Request, make_job, problem, serving
-from tests.support.processes import free_port, until
+from tests.support.processes import free_port
 from tests.support.small_disk import mounted
+from tests.support.waiting import until
 
 RECORD = [sys.executable, "-P", "-m", "dkronpy", "record"]
 

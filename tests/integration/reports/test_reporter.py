@@ -24,6 +24,7 @@ from dkronpy.reports.reporter import Reporter
 from tests.support.mail_server import mail_server
 from tests.support.memory_history import MemoryHistory
 from tests.support.receiver import receiver
+from tests.support.waiting import eventually
 
 GROUP = 1_562_632_200_000_000_000
 JOB = Job("backup", 1, schedule="@manually", executor="shell", owner_email="Ops <ops@example.com>")
@@ -64,11 +65,6 @@ class Bench:
         await self.history.write([], [OutputChunk(*execution.key, 0, data)])
         self.feed.grew(execution.key)
 
-    async def until(self, condition):
-        async with asyncio.timeout(30):
-            while not condition():  # noqa: ASYNC110
-                await asyncio.sleep(0.005)
-
 
 @asynccontextmanager
 async def running(bench):
@@ -105,7 +101,7 @@ async def test_everybody_is_told_of_failures_and_successes(web):
         async with running(bench):
             await bench.output(executions[0], b"done \xff\n")
             bench.reporter.add(executions)
-            await bench.until(lambda: len(bench.reported) == 2)
+            await eventually(lambda: len(bench.reported) == 2)
         texts = {str(sent.message["Subject"]): sent.part().splitlines() for sent in mail.mails}
         assert texts == {
             "[Dkron]Success backup execution report": ["done \ufffd"],
@@ -137,7 +133,7 @@ async def test_only_the_last_attempt_is_reported(web):
     async with running(bench):
         bench.reporter.add([first, other, last])
         assert list(bench.reported) == [first]
-        await bench.until(lambda: len(bench.reported) == 3)
+        await eventually(lambda: len(bench.reported) == 3)
     assert sorted(request.text for request in web.requests) == ["n2", "n3"]
 
 
@@ -153,10 +149,10 @@ async def test_nothing_is_reported_twice(web):
     async with running(bench):
         bench.reporter.add([ended()])
         bench.reporter.add([ended()])  # its node has reported the result again
-        await bench.until(lambda: bench.reported)
+        await eventually(lambda: bench.reported)
         bench.board.runs["backup", GROUP].reports_sent = frozenset([ended().key])
         bench.reporter.add([ended()])
-        await bench.until(lambda: len(bench.reported) == 2)
+        await eventually(lambda: len(bench.reported) == 2)
     assert len(web.requests) == 1
 
 
@@ -164,11 +160,11 @@ async def test_a_result_after_a_loss_is_reported(web):
     bench = Bench([ended(State.LOST)], **hook(web, "{{.Success}}"))
     async with running(bench):
         bench.reporter.add([ended(State.LOST)])
-        await bench.until(lambda: bench.reported)
+        await eventually(lambda: bench.reported)
         bench.board.runs["backup", GROUP].reports_sent = frozenset([ended().key])
         bench.board.runs["backup", GROUP].put(ended())
         bench.reporter.add([ended()])
-        await bench.until(lambda: len(bench.reported) == 2)
+        await eventually(lambda: len(bench.reported) == 2)
     assert [request.text for request in web.requests] == ["false", "true"]
 
 
@@ -177,7 +173,7 @@ async def test_a_failing_receiver_gets_a_few_attempts(web, quick, caplog):
     bench = Bench([ended()], **hook(web))
     async with running(bench):
         bench.reporter.add([ended()])
-        await bench.until(lambda: bench.reported)
+        await eventually(lambda: bench.reported)
     assert len(web.requests) == 3
     assert bench.counts == {("webhook", "given_up"): 1}
     assert caplog.messages == ["gave up a report to webhook: webhook-endpoint answered 500: no such channel"]
@@ -192,14 +188,14 @@ async def test_a_hanging_receiver_delays_no_other(web, monkeypatch):
         bench = Bench(executions, **hook(slow), cronitor_endpoint=web.url)
         async with running(bench):
             bench.reporter.add(executions[:15])
-            await bench.until(lambda: len(web.requests) == 15)
+            await eventually(lambda: len(web.requests) == 15)
             bench.reporter.add(executions[15:])
-            await bench.until(lambda: len(web.requests) == 20)
-            await bench.until(lambda: len(bench.reported) == 5)
+            await eventually(lambda: len(web.requests) == 20)
+            await eventually(lambda: len(bench.reported) == 5)
             assert bench.counts["webhook", "given_up"] == 5
             assert len(slow.requests) <= receivers.PLACES
             slow.hanging = False
-            await bench.until(lambda: len(bench.reported) == 20)
+            await eventually(lambda: len(bench.reported) == 20)
         assert bench.counts["webhook", "delivered"] == 15
 
 
@@ -211,7 +207,7 @@ async def test_an_unexpected_error_does_not_end_the_leader(web, monkeypatch, cap
     monkeypatch.setattr(bench.history, "output", broken)
     async with running(bench):
         bench.reporter.add([ended(output_size=1)])
-        await bench.until(lambda: bench.reported)
+        await eventually(lambda: bench.reported)
     assert "a report failed" in caplog.messages
 
 
@@ -223,7 +219,7 @@ async def test_the_report_waits_for_the_whole_output(web):
         await bench.output(execution, b"01234")
         await asyncio.sleep(0)
         await bench.output(execution, b"0123456789")
-        await bench.until(lambda: bench.reported)
+        await eventually(lambda: bench.reported)
     assert [request.text for request in web.requests] == ["0123456789"]
 
 
@@ -236,9 +232,9 @@ async def test_a_start_is_reported_before_the_end(web, quick):
         bench.reporter.started(Started(running_now.key, GROUP + 1))
         bench.board.runs["backup", GROUP].put(ended())
         bench.reporter.add([ended()])
-        await bench.until(lambda: web.requests)
+        await eventually(lambda: web.requests)
         web.status = 200
-        await bench.until(lambda: bench.reported)
+        await eventually(lambda: bench.reported)
     assert [request.path for request in web.requests][-2:] == ["/pre", "/hook"]
     assert web.requests[0].text == "2019-07-09 00:30:00.000000001 +0000 UTC 0001-01-01 00:00:00 +0000 UTC"
 
@@ -248,10 +244,10 @@ async def test_a_reload_applies_to_reports_that_wait(web, quick):
     bench = Bench([ended()], **hook(web))
     async with running(bench):
         bench.reporter.add([ended()])
-        await bench.until(lambda: web.requests)
+        await eventually(lambda: web.requests)
         with receiver() as other:
             bench.settings = bench.settings.model_copy(update=hook(other))
-            await bench.until(lambda: bench.reported)
+            await eventually(lambda: bench.reported)
             assert len(other.requests) == 1
 
 
@@ -260,9 +256,9 @@ async def test_no_report_is_sent_after_its_settings_are_removed(web, quick):
     bench = Bench([ended()], **hook(web))
     async with running(bench):
         bench.reporter.add([ended()])
-        await bench.until(lambda: web.requests)
+        await eventually(lambda: web.requests)
         bench.settings = Settings()
-        await bench.until(lambda: bench.reported)
+        await eventually(lambda: bench.reported)
     assert bench.counts["webhook", "given_up"] == 0
 
 
@@ -273,7 +269,7 @@ async def test_a_result_whose_details_come_later_is_reported_once(web):
     async with running(bench):
         bench.reporter.add([full.outline])
         bench.reporter.add([full])
-        await bench.until(lambda: bench.reported)
+        await eventually(lambda: bench.reported)
         assert [*bench.reported] == [full]
         bench.board.runs["backup", GROUP].put(full)
         plan(bench.board, GROUP + 3, 50)

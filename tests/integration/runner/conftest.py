@@ -17,6 +17,7 @@ from dkronpy.model.order import Ended, ExecutionStatus, Grown, Key, Order, Start
 from dkronpy.node import runner_client
 from dkronpy.node.runner_client import RunnerClient
 from tests.support import forked
+from tests.support.waiting import waiting
 
 _groups = itertools.count(1)
 
@@ -79,7 +80,7 @@ class Agent:
 
     async def until(self, condition: Callable[[], object], within: float = 30) -> None:
         """Wait until the condition holds. Checks it after every event."""
-        async with asyncio.timeout(within):
+        async with waiting(within, condition.__qualname__):
             while not condition():
                 self._heard.clear()
                 await self._heard.wait()
@@ -142,13 +143,6 @@ def alive(pid: int) -> bool:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] not in "ZX"
     except (FileNotFoundError, ProcessLookupError):
         return False
-
-
-async def until(condition: Callable[[], object], within: float = 20) -> None:
-    """Wait until the condition holds, and check it every 20 ms. For conditions without events."""
-    async with asyncio.timeout(within):
-        while not condition():  # noqa: ASYNC110
-            await asyncio.sleep(0.02)
 
 
 def fifo(agent: Agent, name: str = "fifo") -> Path:

@@ -13,7 +13,8 @@ import pytest
 
 from dkronpy.model.execution import State
 from dkronpy.model.order import Grown, Order, Started
-from tests.integration.runner.conftest import Agent, alive, fifo, release, until
+from tests.integration.runner.conftest import Agent, alive, fifo, release
+from tests.support.waiting import eventually
 
 root = pytest.mark.skipif(os.geteuid() != 0, reason="only root can become another user")
 
@@ -92,7 +93,7 @@ async def test_reopening_the_output_does_not_truncate_it(agent: Agent):
 async def test_a_grandchild_can_write_after_the_end(agent: Agent):
     done = agent.spool / "done"
     await agent.run(f"(sleep 0.3; head -c 500000 /dev/zero; touch {done}) &")
-    await until(done.exists)
+    await eventually(done.exists)
 
 
 async def test_a_direct_command_is_split_and_found_in_the_path(agent: Agent):
@@ -215,7 +216,7 @@ async def test_a_timeout_ends_grandchildren_too(agent: Agent):
     assert 1.4 <= (ended.finished - (ended.started or 0)) / 1e9 < 30
     left = [int(pid) for pid in pids.read_text().split()]
     assert len(left) == 3
-    await until(lambda: not any(map(alive, left)))
+    await eventually(lambda: not any(map(alive, left)))
 
 
 async def test_a_job_that_ignores_term_is_killed_after_the_grace(agent: Agent):
@@ -245,7 +246,7 @@ async def test_a_stopped_job_is_woken_to_clean_up(agent: Agent):
     key = await agent.start("trap 'echo cleaned; exit 5' TERM; kill -STOP $$", kill_grace="20s")
     await agent.until(lambda: agent.heard(Started, key))
     (started,) = agent.heard(Started, key)
-    await until(lambda: ") T " in Path(f"/proc/{started.pid}/stat").read_text())
+    await eventually(lambda: ") T " in Path(f"/proc/{started.pid}/stat").read_text())
     await agent.runner.kill(key)
     ended = await agent.end(key)
     assert (ended.exit_code, ended.tail) == (5, b"cleaned\ndkron: killed on request\n")
@@ -282,7 +283,7 @@ async def test_more_memory_than_allowed_ends_the_execution(agent: Agent):
     ended = await agent.run(f'setsid python3 -c "{hog}" & echo $! > {pid_file}; wait', mem_limit="60MB")
     assert (ended.state, ended.exit_code) == (State.KILLED, 137)
     assert "mem_limit of 61440 KiB" in ended.error
-    await until(lambda: not alive(int(pid_file.read_text())))
+    await eventually(lambda: not alive(int(pid_file.read_text())))
 
 
 async def test_less_memory_than_allowed_does_not(agent: Agent):

@@ -19,8 +19,9 @@ from dkronpy.node.runner_client import RunnerClient
 from dkronpy.runner.journal import Journal, Spawned
 from dkronpy.runner.protocol import LONGEST, RunnerError
 from dkronpy.runner.spool import spool_name
-from tests.integration.runner.conftest import Agent, alive, fifo, pidfd, release, until
+from tests.integration.runner.conftest import Agent, alive, fifo, pidfd, release
 from tests.support.small_disk import mounted
+from tests.support.waiting import eventually
 
 KERNEL_TELLS = tuple(map(int, os.uname().release.split(".")[:2])) >= (6, 15)
 """Whether the kernel reports the exit code of a process to others than its parent."""
@@ -73,7 +74,7 @@ async def test_results_are_kept_without_an_agent_until_acknowledged(agent: Agent
     key = await agent.start(f"read wait < {fifo(agent)}; echo done; exit 4")
     await agent.runner.close()
     release(agent)
-    await until(lambda: not alive(agent.heard(Started, key)[0].pid))
+    await eventually(lambda: not alive(agent.heard(Started, key)[0].pid))
     await agent.connect()
     while (ended := agent.status(key).ended) is None:  # until the runner notices
         await agent.runner.close()
@@ -93,7 +94,7 @@ async def test_agents_that_start_at_once_start_an_execution_once(spool: Path):
     for agent in agents:
         with contextlib.suppress(ConnectionError):  # another agent's runner has taken over
             await agent.runner.start([spec])
-    await until((spool / "counter").exists)
+    await eventually((spool / "counter").exists)
     for agent in agents[1:]:
         await agent.runner.close()
     await agents[0].clean_up()
@@ -136,7 +137,7 @@ async def test_an_execution_that_ends_without_a_runner_is_lost_but_has_its_outpu
     await agent.kill_runner()
     release(agent)
     process = Path(f"/proc/{agent.heard(Started, key)[0].pid}")
-    await until(lambda: not process.exists())  # ended, and reaped by its new parent
+    await eventually(lambda: not process.exists())  # ended, and reaped by its new parent
     await agent.connect()
     ended = agent.status(key).ended
     assert ended is not None
@@ -204,7 +205,7 @@ async def test_timeout_and_grace_outlive_the_runner(agent: Agent):
     await agent.until(lambda: agent.heard(Grown, key))
     await agent.kill_runner()
     await agent.connect()
-    await until(lambda: b"deaf" in agent.output(key))  # TERM was sent
+    await eventually(lambda: b"deaf" in agent.output(key))  # TERM was sent
     assert not agent.heard(Ended, key)
     await agent.kill_runner()
     await agent.connect()
@@ -223,7 +224,7 @@ async def test_an_adopted_execution_can_be_killed(agent: Agent):
     assert await agent.runner.kill(key)
     ended = await agent.end(key)
     assert (ended.state, ended.error) == (State.KILLED, "killed on request")
-    await until(lambda: not alive(child))
+    await eventually(lambda: not alive(child))
 
 
 async def test_an_adopted_execution_that_has_redirected_its_output(agent: Agent):
@@ -233,11 +234,11 @@ async def test_an_adopted_execution_that_has_redirected_its_output(agent: Agent)
     child = f"read wait < {agent.spool}/go; echo child; sleep 0.5"
     key = await agent.start(f"({child}) & exec cat {agent.spool}/end > /dev/null 2>&1")
     main = Path(f"/proc/{agent.heard(Started, key)[0].pid}")
-    await until(lambda: (main / "comm").read_text() == "cat\n")
+    await eventually(lambda: (main / "comm").read_text() == "cat\n")
     await agent.kill_runner()
     await agent.connect()
     (agent.spool / "go").write_text("go\n")
-    await until(lambda: agent.output(key))
+    await eventually(lambda: agent.output(key))
     (agent.spool / "end").write_text("end\n")
     assert (await agent.end(key)).tail == b"child\n"
 
@@ -279,7 +280,7 @@ async def test_an_idle_runner_without_an_agent_ends(agent: Agent):
     with pidfd(pid) as ended:
         await agent.runner.close()
         release(agent)
-        await until(lambda: not alive(agent.heard(Started, key)[0].pid))
+        await eventually(lambda: not alive(agent.heard(Started, key)[0].pid))
         await agent.connect()
         assert alive(pid), "the runner must wait until the run is acknowledged"
         await agent.runner.ack([key])

@@ -14,7 +14,8 @@ import pytest
 from dkronpy.model.order import Ended, Started
 from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.slots import slots
-from tests.integration.runner.conftest import Agent, fifo, pidfd, release, until
+from tests.integration.runner.conftest import Agent, fifo, pidfd, release
+from tests.support.waiting import eventually
 
 
 @pytest.mark.own_interpreter
@@ -121,7 +122,7 @@ async def test_orders_that_an_earlier_runner_has_not_read_yet(agent: Agent):
     with pytest.raises(ConnectionError):
         await starting
     connecting = asyncio.create_task(agent.connect())
-    await until(lambda: is_locked(agent.spool / "starting"))
+    await eventually(lambda: is_locked(agent.spool / "starting"))
     os.kill(first, signal.SIGCONT)
     await connecting
     known = {run.key for run in agent.runner.known}

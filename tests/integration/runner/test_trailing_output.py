@@ -9,7 +9,8 @@ from pathlib import Path
 
 from dkronpy.model.execution import State
 from dkronpy.model.order import Grown, Started
-from tests.integration.runner.conftest import Agent, alive, fifo, release, until
+from tests.integration.runner.conftest import Agent, alive, fifo, release
+from tests.support.waiting import eventually
 
 
 async def test_the_output_of_a_slow_filter_is_complete(agent: Agent):
@@ -45,7 +46,9 @@ async def test_left_behind_processes_do_not_keep_an_execution_open(agent: Agent)
     finally:
         for path in (quiet, writing):
             os.kill(int(path.read_text()), signal.SIGKILL)
-    await until(lambda: not Path(f"/proc/{int(quiet.read_text())}").exists())  # reaped by the runner, its new parent
+    await eventually(
+        lambda: not Path(f"/proc/{int(quiet.read_text())}").exists()
+    )  # reaped by the runner, its new parent
 
 
 async def test_a_left_behind_service_can_write_after_the_runner_is_idle(agent: Agent):
@@ -56,14 +59,14 @@ async def test_a_left_behind_service_can_write_after_the_runner_is_idle(agent: A
     await agent.runner.close()
     await agent.connect()
     release(agent)
-    await until(done.exists)
+    await eventually(done.exists)
 
 
 async def test_the_next_runner_knows_the_exit_code_and_reads_on(agent: Agent):
     key = await agent.start(f"(read wait < {fifo(agent)}; echo late) & echo early; exit 3")
     leader = Path(f"/proc/{agent.heard(Started, key)[0].pid}")
-    await until(lambda: not leader.exists())
-    await until(lambda: b"exited" in (agent.spool / "journal").read_bytes())
+    await eventually(lambda: not leader.exists())
+    await eventually(lambda: b"exited" in (agent.spool / "journal").read_bytes())
     await agent.kill_runner()
     await agent.connect()
     release(agent)
@@ -78,4 +81,4 @@ async def test_a_run_can_be_killed_while_its_output_is_awaited(agent: Agent):
     async with asyncio.timeout(30):
         assert await agent.runner.kill(key)
         assert (await agent.end(key)).state is State.KILLED
-    await until(lambda: not alive(left))
+    await eventually(lambda: not alive(left))

@@ -8,7 +8,8 @@ import pytest
 
 from dkronpy.model.execution import State
 from dkronpy.model.order import Grown
-from tests.integration.runner.conftest import Agent, fifo, release, until
+from tests.integration.runner.conftest import Agent, fifo, release
+from tests.support.waiting import eventually
 
 BUSY = "while :; do :; done"
 """A shell command that uses the processor until it is killed."""
@@ -57,7 +58,7 @@ async def test_a_run_ends_although_another_run_has_ended_its_process(agent: Agen
     """Its process carries the mark of the other run, as those of a runner that a job has started do."""
     mark = agent.spool / "mark"
     first = await agent.start(f'echo "$DKRON_RUN" > {mark}.new && mv {mark}.new {mark}; {BUSY}')
-    await until(mark.exists)
+    await eventually(mark.exists)
     second = await agent.start(f"exec env DKRON_RUN={mark.read_text().strip()} sh -c 'echo ready; {BUSY}'")
     await agent.until(lambda: agent.heard(Grown, second))
     assert await agent.runner.kill(first)

@@ -19,7 +19,8 @@ from tests.support.certificates import make_certificates
 from tests.support.consul import Consul, relay
 from tests.support.processes import HOST, free_port
 from tests.support.servers import shared
-from tests.support.store_faults import WITHIN, Follower, opened, soon, wait_for
+from tests.support.store_faults import WITHIN, Follower, opened, soon
+from tests.support.waiting import eventually
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator
@@ -198,7 +199,7 @@ class TestTokens:
                     return "ACL not found; Consul has no such token" in str(error)
                 return False
 
-            await wait_for(refused)
+            await eventually(refused)
 
     @pytest.mark.parametrize("hidden", ["", "keys/", "keys/jobs/", "keys/jobs/b", "head"])
     async def test_hidden_keys_do_not_look_deleted(self, consul: Consul, hidden: str) -> None:

@@ -35,7 +35,8 @@ from tests.support.machine import measured
 from tests.support.proxy import Proxy
 from tests.support.servers import CALM, shared
 from tests.support.small_disk import mounted
-from tests.support.store_faults import WITHIN, Follower, Writers, opened, soon, wait_for
+from tests.support.store_faults import WITHIN, Follower, Writers, opened, soon
+from tests.support.waiting import eventually
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -297,7 +298,7 @@ async def test_a_renewal_does_not_wait_for_a_free_connection() -> None:
 
         proxy.delay(WITHIN, re.compile(b"keys/stuck"))
         stuck = [asyncio.create_task(store.commit([], [Put("stuck", b"")])) for _ in range(MAX_CONNECTIONS)]
-        await wait_for(all_in_use)
+        await eventually(all_in_use)
         assert await store.commit([], [Renewal("lease", b"")]) > 0
         assert not any(commit.done() for commit in stuck)
         proxy.cut()

@@ -33,7 +33,8 @@ from tests.support.dynamodb import PASSWORD, USER, DynamoDb
 from tests.support.processes import HOST, free_port
 from tests.support.proxy import Proxy
 from tests.support.servers import shared
-from tests.support.store_faults import opened, soon, wait_for
+from tests.support.store_faults import opened, soon
+from tests.support.waiting import eventually
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -136,7 +137,7 @@ class TestAccessKeys:
                     return "security token is invalid" in str(error)
                 return False
 
-            await wait_for(rejected)
+            await eventually(rejected)
             write_credentials(file, USER, PASSWORD)
             revision = await soon(store, "a")
             assert not caplog.records
@@ -170,7 +171,7 @@ async def warned(store: Store, caplog: pytest.LogCaptureFixture) -> None:
         await store.get("a")
         return bool(caplog.records)
 
-    await wait_for(found)
+    await eventually(found)
 
 
 def test_says_what_to_do_about_expired_credentials() -> None:

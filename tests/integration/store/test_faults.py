@@ -12,8 +12,9 @@ import pytest
 from dkronpy.store.contract import Conflict, Guard, OutcomeUnknown, Put, StoreError, Unavailable
 from tests.support.machine import measured
 from tests.support.proxy import Proxy
-from tests.support.store_faults import WITHIN, Follower, Writers, opened, soon, wait_for
+from tests.support.store_faults import WITHIN, Follower, Writers, opened, soon
 from tests.support.stores import SERVERS
+from tests.support.waiting import eventually
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -95,7 +96,7 @@ async def test_a_lost_answer_to_a_commit(server: StoreServer) -> None:
         async def arrived() -> bool:
             return await other.get("a") is not None
 
-        await wait_for(arrived)
+        await eventually(arrived)
         proxy.cut()
         try:
             revision = await committing
@@ -125,7 +126,7 @@ async def test_a_commit_that_cannot_be_sent(server: StoreServer) -> None:
                 await store.commit([], [Put("a", b"1")])
             return isinstance(caught.value, Unavailable)
 
-        await wait_for(noticed)
+        await eventually(noticed)
         for _ in range(3):
             with pytest.raises(Unavailable, match=f"{proxy.address}"):
                 await store.commit([], [Put("a", b"1")])

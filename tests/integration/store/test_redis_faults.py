@@ -24,11 +24,11 @@ from dkronpy.store.contract import (
 )
 from dkronpy.store.redis import data as redis_data
 from dkronpy.store.redis.store import RedisStore
-from tests.support.processes import until
 from tests.support.proxy import Proxy
 from tests.support.redis import Redis, Sentinel, running_pair
 from tests.support.servers import CALM
-from tests.support.store_faults import Follower, Writers, opened, soon, wait_for
+from tests.support.store_faults import Follower, Writers, opened, soon
+from tests.support.waiting import eventually, until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -194,7 +194,7 @@ async def test_watches_follow_commits_to_another_server(redis: Redis, tmp_path: 
             async def follows() -> bool:
                 return sum(wire.broken is None for wire in machines._wires) == 2
 
-            await wait_for(follows)
+            await eventually(follows)
             await follower.reach(await soon(store))
             machines.leave(await machines.connection(), "a test")
             await soon(store)
@@ -219,7 +219,7 @@ class TestFailover:
                     await store.commit([], [Put("a", b"")])
                 return isinstance(caught.value, Unavailable) and "it is a slave" in str(caught.value)
 
-            await wait_for(noticed)
+            await eventually(noticed)
             replica.follow(None)
             await soon(store)
             async with opened(replica.store()) as other:

@@ -18,7 +18,8 @@ from dkronpy.store.zookeeper.store import ZooKeeperStore
 from tests.support.certificates import make_certificates
 from tests.support.processes import HOST, free_port
 from tests.support.servers import shared
-from tests.support.store_faults import opened, soon, wait_for
+from tests.support.store_faults import opened, soon
+from tests.support.waiting import eventually
 from tests.support.zookeeper import ZooKeeper
 
 if TYPE_CHECKING:
@@ -51,7 +52,7 @@ async def fails_to_open(store: Store, why: str) -> None:
             await store.open()
         return re.search(why, str(caught.value)) is not None
 
-    await wait_for(says)
+    await eventually(says)
 
 
 async def test_an_unreachable_server() -> None:
@@ -118,7 +119,7 @@ async def test_reconnects_if_a_connection_gets_no_answer() -> None:
                 await store.open()
             return made - before > 1
 
-        await wait_for(again)
+        await eventually(again)
 
 
 async def test_rejects_an_old_version() -> None:

@@ -33,7 +33,8 @@ from dkronpy.store.zookeeper.store import ZooKeeperStore
 from tests.support.machine import measured
 from tests.support.proxy import Proxy
 from tests.support.servers import CALM, shared
-from tests.support.store_faults import WITHIN, Follower, Writers, answered, opened, soon, wait_for
+from tests.support.store_faults import WITHIN, Follower, Writers, answered, opened, soon
+from tests.support.waiting import eventually
 from tests.support.zookeeper import ZooKeeper, running_ensemble
 
 if TYPE_CHECKING:
@@ -197,7 +198,7 @@ class TestOutcomes:
                 async def arrived(key: str = f"{n}") -> bool:
                     return await other.get(key) is not None
 
-                await wait_for(arrived)
+                await eventually(arrived)
                 proxy.cut()
                 assert await committing == (await other.list("")).revision
 

@@ -7,7 +7,7 @@ import json
 import re
 import socket
 import threading
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
@@ -22,6 +22,7 @@ from dkronpy.model.activity import AuditEntry
 from dkronpy.reports.processors import syslog
 from dkronpy.store.contract import Unavailable
 from tests.support.memory_store import Fault, MemoryData
+from tests.support.waiting import eventually
 from tests.unit.catalog.server import KEYS, NOW, server
 
 AT = 1_795_000_000_123_456_789
@@ -48,14 +49,8 @@ def lines(path: Path) -> list[Any]:
     return [json.loads(line) for line in path.read_text().splitlines()] if path.exists() else []
 
 
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(60):
-        while not condition():  # noqa: ASYNC110 -- files and faults have no events
-            await asyncio.sleep(0.01)
-
-
 async def grows(path: Path, number: int) -> list[Any]:
-    await until(lambda: len(lines(path)) >= number)
+    await eventually(lambda: len(lines(path)) >= number)
     return lines(path)
 
 
@@ -93,14 +88,14 @@ async def test_acts_wait_while_the_file_cannot_be_written(tmp_path: Path, caplog
     path = tmp_path / "drive" / "dkron" / "acts.log"
     log = ActivityLog(str(path), "n1", tmp_path)
     async with running(log):
-        await until(lambda: log.fault)
+        await eventually(lambda: log.fault)
         assert log.fault == (
             f"acts can't be written to {path}: its directory is missing and can't be created: No such file or directory"
         )
         for number in range(3):
             log.add(str(number), ACT)
         (tmp_path / "drive").mkdir()
-        await until(lambda: not log.fault)
+        await eventually(lambda: not log.fault)
     assert [line["id"] for line in lines(path)] == ["0", "1", "2"]
     assert len([record for record in caplog.records if "they wait" in record.message]) == 1
 
@@ -113,9 +108,9 @@ async def test_a_directory_that_vanishes_is_noticed_without_an_act(
     (tmp_path / "drive").mkdir()
     log = ActivityLog(str(path), "n1", tmp_path)
     async with running(log):
-        await until(path.exists)
+        await eventually(path.exists)
         (tmp_path / "drive").rename(tmp_path / "elsewhere")
-        await until(lambda: log.fault)
+        await eventually(lambda: log.fault)
 
 
 async def test_acts_that_wait_outlive_restarts(tmp_path: Path) -> None:

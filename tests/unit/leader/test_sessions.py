@@ -48,6 +48,7 @@ from dkronpy.rpc.channel import MAX_FRAME
 from dkronpy.store.contract import Guard, Operation
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryData, MemoryStore
+from tests.support.waiting import eventually
 
 
 class SlowStore(MemoryStore):
@@ -106,13 +107,6 @@ class Bench:
         if spool is not None:
             self.leader.sessions.receive(session, Inventory(spool, ()))
         return session
-
-    async def eventually(self, look: Any) -> Any:
-        async with asyncio.timeout(30):
-            while True:
-                if found := look():
-                    return found
-                await asyncio.sleep(0.005)
 
     async def ask_for_a_run(self) -> None:
         await self.jobs.put(Job("job", 0, schedule="@manually", executor="shell"), by="test")
@@ -180,7 +174,7 @@ async def test_an_order_planned_for_one_session_is_not_sent_in_the_next() -> Non
         bench.leader.sessions.detach(first)
         second = bench.attach()
         bench.store.held.set()
-        await bench.eventually(second.orders)
+        await eventually(second.orders)
         await asyncio.sleep(0.3)
         assert first.orders() == []
         assert len(second.orders()) == 1
@@ -206,19 +200,19 @@ async def test_no_order_is_sent_before_the_inventory() -> None:
         await asyncio.sleep(0.3)
         assert session.orders() == []
         bench.leader.sessions.receive(session, Inventory("spool", ()))
-        await bench.eventually(session.orders)
+        await eventually(session.orders)
 
 
 async def test_a_rejected_order_is_repeated_once_in_the_next_session() -> None:
     async with leading() as bench:
         first = bench.attach()
         await bench.ask_for_a_run()
-        (run,) = await bench.eventually(first.orders)
+        (run,) = await eventually(first.orders)
         bench.leader.sessions.receive(first, Rejected(run.key, "the start lease is over", again=True))
         bench.leader.sessions.detach(first)
         second = bench.attach()
         bench.leader.sessions.receive(first, Rejected(run.key, "said too late", again=True))
-        await bench.eventually(second.orders)
+        await eventually(second.orders)
         await asyncio.sleep(0.3)
         assert len(second.orders()) == 1
 
@@ -239,7 +233,7 @@ async def test_a_start_lease_that_had_to_wait_comes_before_the_next_order() -> N
         bench.leader.sessions.receive(session, LeaseRequest(8))
         bench.holds = True
         await bench.ask_for_a_run()
-        await bench.eventually(session.orders)
+        await eventually(session.orders)
         assert session.sent[0] == LeaseGrant(8)
 
 
@@ -247,15 +241,15 @@ async def test_acknowledges_a_stored_result_but_not_a_stored_loss() -> None:
     async with leading(lost_after=0.5) as bench:
         session = bench.attach()
         await bench.ask_for_a_run()
-        (run,) = await bench.eventually(session.orders)
+        (run,) = await eventually(session.orders)
         bench.leader.sessions.detach(session)
 
-        await bench.eventually(lambda: bench.history.state(run.key) is State.LOST)
+        await eventually(lambda: bench.history.state(run.key) is State.LOST)
         session = bench.leader.sessions.attach("n1", RecordingSession)
         await asyncio.sleep(0.2)
         assert not [message for message in session.sent if isinstance(message, ResultsStored)]
         bench.leader.sessions.receive(session, Ended(run.key, State.SUCCESS, 1, 2, 0))
-        await bench.eventually(lambda: [m for m in session.sent if isinstance(m, ResultsStored)])
+        await eventually(lambda: [m for m in session.sent if isinstance(m, ResultsStored)])
         assert bench.history.state(run.key) is State.SUCCESS
 
 
@@ -265,15 +259,15 @@ async def test_an_unconfirmed_fire_waits_for_its_only_node_within_the_window(pol
         session = bench.attach()
         job = Job("job", 0, schedule="@every 1s", executor="shell", catchup=Catchup(policy=policy))
         await bench.jobs.put(job, by="test")
-        first, *_ = await bench.eventually(session.orders)
+        first, *_ = await eventually(session.orders)
         bench.leader.sessions.detach(session)
         if policy is CatchupPolicy.NONE:
-            await bench.eventually(lambda: bench.history.state(first.key) is State.LOST)
+            await eventually(lambda: bench.history.state(first.key) is State.LOST)
         else:
-            await bench.eventually(lambda: bench.leader.sessions.missing_for("n1") > 2 * CHECK)
+            await eventually(lambda: bench.leader.sessions.missing_for("n1") > 2 * CHECK)
             assert bench.history.state(first.key) is None
             session = bench.attach()
-            await bench.eventually(lambda: first in session.orders())
+            await eventually(lambda: first in session.orders())
 
 
 async def test_a_returning_node_resets_the_time_of_its_absence() -> None:
@@ -281,18 +275,18 @@ async def test_a_returning_node_resets_the_time_of_its_absence() -> None:
         absent = bench.leader.sessions._missing
         session = bench.attach()
         await bench.ask_for_a_run()
-        (run,) = await bench.eventually(session.orders)
+        (run,) = await eventually(session.orders)
         bench.leader.sessions.detach(session)
-        await bench.eventually(lambda: "n1" in absent)
+        await eventually(lambda: "n1" in absent)
         absent["n1"] -= 40  # n1 has been absent for 40 s
         session = bench.leader.sessions.attach("n1", RecordingSession)
         bench.leader.sessions.receive(session, Ended(run.key, State.SUCCESS, 1, 2, 0))
-        await bench.eventually(lambda: [m for m in session.sent if isinstance(m, ResultsStored)])
+        await eventually(lambda: [m for m in session.sent if isinstance(m, ResultsStored)])
         bench.leader.sessions.receive(session, Inventory("spool", ()))
         await bench.ask()
-        (again,) = await bench.eventually(session.orders)
+        (again,) = await eventually(session.orders)
         bench.leader.sessions.detach(session)
-        await bench.eventually(lambda: "n1" in absent)
+        await eventually(lambda: "n1" in absent)
         absent["n1"] -= 40
         await asyncio.sleep(1.5 * CHECK)
         assert bench.history.state(again.key) is None
@@ -303,7 +297,7 @@ async def test_a_leader_whose_watch_missed_edits_steps_down() -> None:
         async with leading() as bench:
             bench.store.cut()
             bench.store.connect()
-            await bench.eventually(lambda: bench.leader._resources.mirror.gaps)
+            await eventually(lambda: bench.leader._resources.mirror.gaps)
             await asyncio.sleep(1.5 * CHECK)
 
     with pytest.raises(ExceptionGroup) as caught:
@@ -325,7 +319,7 @@ async def test_an_order_has_the_secrets_that_its_job_names(caplog: pytest.LogCap
         for value in ("hunter2", "hunter3"):
             await secrets.put("db", value, None, by="test")
             await bench.ask()
-            orders = await bench.eventually(lambda v=value: [o for o in session.orders() if o.secrets["db"] == v])
+            orders = await eventually(lambda v=value: [o for o in session.orders() if o.secrets["db"] == v])
             assert (orders[0].secrets, orders[0].config) == ({"db": value}, config)
         entries = (await bench.store.list("")).entries
         assert entries
@@ -359,7 +353,7 @@ async def test_a_run_fails_if_it_can_not_get_its_secrets(takes_secrets: bool, re
         job = Job("job", 0, schedule="@manually", executor="shell", executor_config=config)
         await bench.jobs.put(job, by="test")
         await bench.ask()
-        ended = await bench.eventually(lambda: list(bench.history._executions.values()))
+        ended = await eventually(lambda: list(bench.history._executions.values()))
         assert (ended[0].state, reason in ended[0].error) == (State.FAILED, True)
         assert session.orders() == []
 
@@ -372,7 +366,7 @@ async def test_a_node_that_can_not_fill_a_url_gets_no_such_order() -> None:
         config = {"method": "GET", "url": "https://example.com/{{secret: db}}"}
         await bench.jobs.put(Job("job", 0, schedule="@manually", executor="http", executor_config=config), by="test")
         await bench.ask()
-        await bench.eventually(lambda: session.orders() or list(bench.history._executions.values()))
+        await eventually(lambda: session.orders() or list(bench.history._executions.values()))
         assert session.orders() == []
         (ended,) = bench.history._executions.values()
         assert (ended.state, ended.error) == (State.FAILED, "node n1 doesn't know secrets in a URL: upgrade it")

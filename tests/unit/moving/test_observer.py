@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Sequence
+from collections.abc import AsyncGenerator, Sequence
 from pathlib import Path
 from typing import Any, cast
 
@@ -17,6 +17,7 @@ from dkronpy.moving import observer
 from dkronpy.moving.observer import AFTERWARDS, CHANGING, NO_NODE, Observer, is_watched
 from dkronpy.store.contract import Put, Unavailable
 from tests.support.api_node import ApiNode, api_node
+from tests.support.waiting import eventually
 
 CRON = Counterpart(OldScheduler.CRON, "backup")
 MEMBERS = [Member(name, "", 0, {"role": role}) for name, role in (("db1", "db"), ("db2", "db"), ("web", "web"))]
@@ -72,12 +73,6 @@ async def scene(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncGenerat
         assert made.running.cancelled()
 
 
-async def until(condition: Callable[[], object]) -> None:
-    async with asyncio.timeout(30):
-        while not condition():  # noqa: ASYNC110
-            await asyncio.sleep(0.002)
-
-
 def job(name: str, role: str = "db", **fields: Any) -> Job:
     return Job(name, tags={"role": role}, **fields)
 
@@ -85,7 +80,7 @@ def job(name: str, role: str = "db", **fields: Any) -> Job:
 async def test_a_new_counterpart_brings_one_question_for_each_node(scene: Scene) -> None:
     assert (scene.reads, scene.added) == (0, []), "nothing moves yet"
     await scene.move(job("a"), job("b"), job("child", parent_job="a"), job("nowhere", "mail"))
-    await until(lambda: scene.added)
+    await eventually(lambda: scene.added)
     asked = sorted((each.node, [(one.job.name, one.since) for one in each.subjects]) for each in scene.questions)
     assert asked == [(node, [("a", 5), ("b", 1)]) for node in ("db1", "db2")]
     answers = [Observation(name, node=node) for name in "ab" for node in ("db1", "db2")]
@@ -96,19 +91,19 @@ async def test_it_looks_when_a_switch_has_ended(scene: Scene) -> None:
     await scene.move(job("a", "web"), switch=Switch(2))
     assert not scene.observer._wake.is_set()
     await scene.move(job("a", "web"))
-    await until(lambda: scene.added)
+    await eventually(lambda: scene.added)
 
 
 async def test_it_looks_regularly(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(observer, "INTERVAL", 0.001)
     await scene.move(job("a", "web"))
-    await until(lambda: len(scene.added) >= 3)
+    await eventually(lambda: len(scene.added) >= 3)
 
 
 async def test_refreshes_share_a_look_that_begins_after_them(scene: Scene) -> None:
     scene.slow["web"] = asyncio.Event()
     await scene.move(job("a", "web"))
-    await until(lambda: scene.questions)
+    await eventually(lambda: scene.questions)
     refreshes = asyncio.gather(*(scene.observer.refresh() for _ in range(50)))
     scene.slow["web"].set()
     assert await refreshes == [""] * 50
@@ -119,7 +114,7 @@ async def test_a_slow_node_holds_up_no_other(scene: Scene, monkeypatch: pytest.M
     monkeypatch.setattr(observer, "LOOKING", 0.01)
     scene.slow["db1"] = asyncio.Event()
     await scene.move(job("a"), job("b"))
-    await until(lambda: scene.added)
+    await eventually(lambda: scene.added)
     monkeypatch.setattr(observer, "LOOKING", 30)
     assert await scene.observer.refresh() == "these nodes have not answered yet: db1"
     assert (scene.asked("db1"), scene.asked("db2")) == (1, 2)
@@ -128,7 +123,7 @@ async def test_a_slow_node_holds_up_no_other(scene: Scene, monkeypatch: pytest.M
     await scene.observer.refresh()
     scene.added.clear()
     scene.slow["db1"].set()
-    await until(lambda: not scene.observer._asked)
+    await eventually(lambda: not scene.observer._asked)
     assert await scene.observer.refresh() == ""
     assert scene.added[0] == [Observation("a", node="db1")], "what it says of b is about another counterpart"
 
@@ -150,7 +145,7 @@ async def test_a_refresh_ends_with_the_lead(scene: Scene) -> None:
     scene.slow["web"] = asyncio.Event()
     await scene.move(job("a", "web"))
     refresh = asyncio.create_task(scene.observer.refresh())
-    await until(lambda: scene.questions)
+    await eventually(lambda: scene.questions)
     scene.running.cancel()
     assert await refresh == CHANGING
 

@@ -19,7 +19,7 @@ from tests.cluster.failover.test_clocks import leader_ahead
 from tests.support import small_disk
 from tests.support.cluster import Cluster, ClusterNode, Verdict
 from tests.support.network import Network
-from tests.support.processes import until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

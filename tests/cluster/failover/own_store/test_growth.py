@@ -14,8 +14,9 @@ from dkronpy.model.times import rfc3339
 from tests.conftest import FULL
 from tests.support.cluster import Cluster, ClusterNode, Verdict
 from tests.support.machine import measured
-from tests.support.processes import HOST, SECOND, until
+from tests.support.processes import HOST, SECOND
 from tests.support.receiver import receiver
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

@@ -14,7 +14,8 @@ import pytest
 from dkronpy.backup.file import Value, read
 from tests.cluster.test_backup import dkron
 from tests.support.cluster import Cluster, ClusterNode, Verdict
-from tests.support.processes import free_port, until
+from tests.support.processes import free_port
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

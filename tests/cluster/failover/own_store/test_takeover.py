@@ -10,7 +10,8 @@ import pytest
 from dkronpy.model.times import rfc3339
 from tests.support import dkron_directory as dkron
 from tests.support.cluster import Cluster
-from tests.support.processes import SECOND, until
+from tests.support.processes import SECOND
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

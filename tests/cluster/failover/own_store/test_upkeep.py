@@ -18,7 +18,7 @@ from dkronpy.model.times import rfc3339
 from tests.cluster.failover.test_rotation import done
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.network import Network
-from tests.support.processes import until
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("etcd")
 

@@ -13,6 +13,7 @@ from dkronpy.executors.docker.executor import Docker
 from dkronpy.executors.found import read
 from tests.support import docker
 from tests.support.servers import shared
+from tests.support.waiting import waiting
 
 
 @pytest.fixture
@@ -58,7 +59,7 @@ class Run:
 
     async def until(self, text):
         """Wait until the output has this text."""
-        async with asyncio.timeout(60):
+        async with waiting(60, f"the output has {text!r}"):
             while text not in self.output:
                 assert not self.task.done(), self.output
                 await asyncio.sleep(0.02)

@@ -10,7 +10,7 @@ import pytest
 
 from dkronpy.executors.docker import executor
 from tests.support.docker import IMAGE, Docker, Podman, needs_docker, shell
-from tests.support.processes import until
+from tests.support.waiting import until
 
 pytestmark = needs_docker
 

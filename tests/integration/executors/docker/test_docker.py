@@ -9,7 +9,7 @@ import pytest
 
 from dkronpy.executors import Failed
 from tests.support.docker import needs_docker, shell
-from tests.support.processes import until
+from tests.support.waiting import until
 
 pytestmark = needs_docker
 
