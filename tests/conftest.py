@@ -13,12 +13,12 @@ from typing import Any
 import aiohttp
 import hypothesis
 import pytest
+from hypothesis.internal.conjecture import providers
 
 from dkronpy.model import executors
 from dkronpy.schedule.zones import shared_zone
 from tests.support import consul, programs
 from tests.support.machine import MEMORY
-from tests.support.reuse import ONLY_FULL
 
 FULL = bool(os.environ.get("DKRONPY_FULL"))
 
@@ -37,8 +37,21 @@ if MEMORY and not FULL:
 gc.set_threshold(20_000)
 
 EXAMPLES = 2000 if FULL else 20 if os.environ.get("DKRONPY_QUICK") else 50
-hypothesis.settings.register_profile("dkronpy", deadline=None, max_examples=EXAMPLES)
+hypothesis.settings.register_profile(
+    "dkronpy",
+    max_examples=EXAMPLES,
+    derandomize=not FULL,
+    database=None,
+    print_blob=True,
+    # The speed of the machine must not decide a test.
+    deadline=None,
+    suppress_health_check=[hypothesis.HealthCheck.too_slow],
+)
 hypothesis.settings.load_profile("dkronpy")
+if not FULL:
+    # Hypothesis mixes the literals of all imported modules into its examples, and has no setting against that. A test
+    # would get other examples alone than in a whole run, and after any change of the source.
+    providers.is_local_module_file = lambda _: False
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
@@ -57,7 +70,9 @@ def _open_files() -> int:
 
 
 def pytest_collection_finish() -> None:
-    """Exclude what exists before the first test from garbage collection, which then takes only a few milliseconds."""
+    # Real nodes don't share a hash seed, so the processes that tests start must not inherit the one of `./test`.
+    os.environ.pop("PYTHONHASHSEED", None)
+    # Garbage collection takes only a few milliseconds if it ignores what exists before the first test.
     gc.collect()
     gc.freeze()
 
@@ -128,7 +143,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         programs.mark(item)
         if not FULL and item.get_closest_marker("full"):
-            item.add_marker(pytest.mark.skip(reason=ONLY_FULL))
+            item.add_marker(pytest.mark.skip(reason="runs only with ./test --full"))
 
 
 def pytest_runtest_setup(item: pytest.Item) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hypothesis import HealthCheck, given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from dkronpy.model.calendar import Blackout, Calendar
@@ -95,7 +95,6 @@ JOBS = st.builds(
 )
 
 
-@settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(st.lists(JOBS, max_size=6), st.integers(0, 2**32), st.sampled_from([0, 10, 40, 2000]))
 def test_a_plain_job_continues_beside_any_others(jobs: list[Job], seed: int, outage: int) -> None:
     world = World(seed, faults=False)

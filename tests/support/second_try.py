@@ -1,76 +1,79 @@
-"""A pytest plugin that runs failed tests a second time, alone (see `./test`).
+"""A pytest plugin that decides whether failed tests get a second try (see `./test`).
 
-`--failures FILE` writes down the tests that fail. `--again FILE`, which can be repeated, runs only those tests. A test
-that then passes is listed as unsteady, with its first failure.
+A busy machine can make a wait run out of time, but it can't excuse a wrong value. So `--second-try FILE` writes the
+failed tests to the file only if there are few, and each of them failed with nothing but a `WaitTimeout`.
 """
 
 from __future__ import annotations
 
-import json
+import asyncio
+import subprocess
+from collections.abc import Generator
 from pathlib import Path
-from typing import Any
 
 import pytest
 
+from tests.support.waiting import WaitTimeout
+
+MOST_SECOND_TRIES = 5
+DETERMINISTIC_FOLDERS = ("tests/model/", "tests/simulation/", "tests/unit/")
+"""These tests wait for no other process, so even a timeout is a fault there."""
+_CAUSES_OF_TIMEOUTS = (WaitTimeout, TimeoutError, asyncio.CancelledError, subprocess.TimeoutExpired)
+
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    group = parser.getgroup("second try")
-    group.addoption("--failures", type=Path, metavar="FILE", help="write the tests that fail, and why, to a file")
-    group.addoption("--again", type=Path, action="append", metavar="FILE", help="run only the tests that it names")
+    parser.addoption("--second-try", type=Path, metavar="FILE", help="write the tests that may run again to a file")
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    if (file := config.getoption("failures")) and not hasattr(config, "workerinput"):  # set in the workers of xdist
+    if (file := config.getoption("second_try")) and not hasattr(config, "workerinput"):  # set in the workers of xdist
         config.pluginmanager.register(Failures(file))
-    if files := config.getoption("again"):
-        config.pluginmanager.register(Again(files))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(call: pytest.CallInfo[None]) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    report = yield
+    report.timed_out = call.excinfo is not None and is_timeout(call.excinfo.value)
+    return report
+
+
+def is_timeout(error: BaseException) -> bool:
+    """Whether a wait ran out of time, and nothing else went wrong."""
+    if isinstance(error, BaseExceptionGroup):
+        return all(map(is_timeout, error.exceptions))
+    # A cleanup that times out replaces the exception that it follows, which may be a failed assertion.
+    earlier = error.__context__
+    while isinstance(earlier, _CAUSES_OF_TIMEOUTS):
+        earlier = earlier.__context__
+    return isinstance(error, WaitTimeout) and earlier is None
 
 
 class Failures:
-    """Writes its file only when the session ends normally. Without the file there is no result."""
+    """Sorts the failures of a run into timeouts and all others."""
 
     def __init__(self, file: Path) -> None:
         self._file = file
-        self._found: dict[str, str] = {}
+        self._timeouts: set[str] = set()
+        self._final = False
+
+    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
+        self._final |= report.failed
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        if report.failed:
-            self._found.setdefault(report.nodeid, _reason(report))
+        if not report.failed:
+            return
+        timed_out = getattr(report, "timed_out", False)  # the report of a crashed worker lacks it
+        if timed_out and not report.nodeid.startswith(DETERMINISTIC_FOLDERS):
+            self._timeouts.add(report.nodeid)
+        else:
+            self._final = True
 
-    def pytest_sessionfinish(self) -> None:
-        self._file.write_text(json.dumps(self._found))
-
-
-class Again:
-    """Selects the tests that failed, and reports which of them now pass."""
-
-    def __init__(self, files: list[Path]) -> None:
-        self._first: dict[str, str] = {}
-        for file in files:
-            self._first |= json.loads(file.read_text())
-        self._failed: set[str] = set()
-
-    @pytest.hookimpl(trylast=True)
-    def pytest_collection_modifyitems(self, config: pytest.Config, items: list[pytest.Item]) -> None:
-        others = [item for item in items if item.nodeid not in self._first]
-        items[:] = [item for item in items if item.nodeid in self._first]
-        if gone := self._first.keys() - {item.nodeid for item in items}:
-            raise pytest.UsageError(f"these failed and can't be found again: {', '.join(sorted(gone))}")
-        config.hook.pytest_deselected(items=others)
-
-    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
-        if not report.passed:
-            self._failed.add(report.nodeid)
-
-    def pytest_terminal_summary(self, terminalreporter: Any) -> None:
-        passed = {report.nodeid for report in terminalreporter.getreports("passed")} - self._failed
-        if passed:
-            terminalreporter.section("unsteady: failed beside others, passed alone", yellow=True)
-            for test in sorted(passed):
-                terminalreporter.line(f"UNSTEADY {test} - {self._first[test]}", yellow=True)
-
-
-def _reason(report: pytest.TestReport) -> str:
-    """Return the failure's message as one line."""
-    crash = getattr(report.longrepr, "reprcrash", None)
-    return " ".join((crash.message if crash else report.longreprtext).split())[:500]
+    def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter, exitstatus: int) -> None:
+        if exitstatus != pytest.ExitCode.TESTS_FAILED:
+            return
+        if self._final:
+            terminalreporter.line("There is no second try: only a wait that ran out of time gets one.", red=True)
+        elif len(self._timeouts) > MOST_SECOND_TRIES:
+            terminalreporter.line(f"There is no second try: more than {MOST_SECOND_TRIES} tests timed out.", red=True)
+        else:
+            self._file.write_text("".join(f"{test}\n" for test in sorted(self._timeouts)))

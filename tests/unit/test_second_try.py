@@ -1,7 +1,8 @@
-"""How `./test` retries tests that failed while others were running."""
+"""Which failures `./test` tries a second time."""
 
 from __future__ import annotations
 
+import asyncio
 import os
 import subprocess
 import sys
@@ -9,73 +10,98 @@ from pathlib import Path
 
 import pytest
 
-TESTS = """
-import pathlib
+from tests.support.second_try import is_timeout
+from tests.support.waiting import WaitTimeout, eventually, until, waiting
+
+HEAD = """
 import pytest
+from tests.support.waiting import until
 
-SLOW = pathlib.Path("slow").exists()
-
-def test_steady(): pass
-def test_slow(): assert not SLOW, "no answer within 5 s"
-def test_wrong(): assert not pathlib.Path("wrong").exists()
+def time_out(): until(lambda: False, 0, "it happens")
 
 @pytest.fixture
-def port(): assert not SLOW, "the port is taken"
+def slow_start(): time_out()
 
 @pytest.fixture
-def server():
+def dirty_end():
     yield
-    assert not SLOW, "the server does not end"
+    assert "left" == "removed"
 
-def test_setup(port): pass
-def test_teardown(server): pass
+def test_passes(): pass
 """
+TIMES_OUT = "def test_it(): time_out()\n"
+
+
+def timeouts(count):
+    return f"@pytest.mark.parametrize('n', range({count}))\ndef test_many(n): time_out()\n"
 
 
 @pytest.fixture
-def run(tmp_path: Path):
-    (tmp_path / "test_it.py").write_text(TESTS)
-    (tmp_path / "pytest.ini").touch()
-    environment = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+def second_try(tmp_path: Path):
+    """Return a function that runs failing tests, and returns those that get a second try, or None."""
 
-    def run(*arguments: str) -> tuple[int, str]:
-        command = [sys.executable, "-m", "pytest", "-p", "tests.support.second_try", *arguments]
+    def run(tests, folder="cluster"):
+        file = tmp_path / "tests" / folder / "test_it.py"
+        file.parent.mkdir(parents=True)
+        file.write_text(HEAD + tests)
+        (tmp_path / "pytest.ini").touch()
+        command = [sys.executable, "-Pm", "pytest", "-p", "tests.support.second_try", "--second-try=again", "--tb=no"]
+        environment = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
         done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
-        return done.returncode, done.stdout
+        assert done.returncode == pytest.ExitCode.TESTS_FAILED, done.stdout + done.stderr
+        again = tmp_path / "again"
+        return again.read_text().splitlines() if again.exists() else None
 
     return run
 
 
-def test_a_test_that_passes_on_retry_is_unsteady(run, tmp_path: Path) -> None:
-    (tmp_path / "slow").touch()
-    assert run("--failures=failed")[0] == 1
-    (tmp_path / "slow").unlink()
+def test_five_timeouts_get_a_second_try(second_try):
+    again = second_try(timeouts(4) + "def test_setup(slow_start): pass")
 
-    code, output = run("--again=failed")
-
-    assert code == 0
-    assert [line for line in output.splitlines() if line.startswith("UNSTEADY")] == [
-        "UNSTEADY test_it.py::test_setup - AssertionError: the port is taken assert not True",
-        "UNSTEADY test_it.py::test_slow - AssertionError: no answer within 5 s assert not True",
-        "UNSTEADY test_it.py::test_teardown - AssertionError: the server does not end assert not True",
-    ]
-    assert "3 passed, 2 deselected" in output
+    names = [*(f"test_many[{number}]" for number in range(4)), "test_setup"]
+    assert again == [f"tests/cluster/test_it.py::{name}" for name in names]
 
 
-def test_a_test_that_fails_again_fails_the_run(run, tmp_path: Path) -> None:
-    (tmp_path / "wrong").touch()
-    run("--failures=failed")
+@pytest.mark.parametrize(
+    ("tests", "folder"),
+    [
+        pytest.param(timeouts(6), "cluster", id="six timeouts"),
+        pytest.param(TIMES_OUT + "def test_wrong(): assert 1 == 2", "cluster", id="a wrong value in another test"),
+        pytest.param("def test_it(dirty_end): time_out()", "cluster", id="a wrong value in the teardown"),
+        pytest.param(TIMES_OUT, "unit", id="a timeout in a unit test"),
+    ],
+)
+def test_other_failures_get_none(second_try, tests, folder):
+    assert second_try(tests, folder) is None
 
-    code, output = run("--again=failed")
 
-    assert code == 1
-    assert "UNSTEADY" not in output
-    assert "1 failed, 4 deselected" in output
+async def test_waits_raise_timeouts():
+    with pytest.raises(WaitTimeout, match="it happens") as blocking:
+        until(lambda: False, 0, "it happens")
+    with pytest.raises(WaitTimeout, match="it happens") as awaited:
+        await eventually(lambda: asyncio.sleep(0, False), 0, "it happens")
+
+    assert is_timeout(blocking.value)
+    assert is_timeout(ExceptionGroup("tasks", [awaited.value]))
+    assert not is_timeout(ExceptionGroup("tasks", [awaited.value, KeyError()]))
 
 
-def test_a_missing_test_fails_the_retry(run, tmp_path: Path) -> None:
-    (tmp_path / "wrong").touch()
-    run("--failures=failed")
-    (tmp_path / "test_it.py").write_text("def test_other(): pass")
+async def test_a_timeout_of_the_product_is_a_fault():
+    with pytest.raises(TimeoutError) as caught:
+        async with waiting(60, "it answers"):
+            raise TimeoutError
 
-    assert run("--again=failed")[0] == pytest.ExitCode.USAGE_ERROR
+    assert not is_timeout(caught.value)
+
+
+async def test_a_cleanup_that_times_out_hides_no_wrong_value():
+    async def fail_and_clean_up():
+        try:
+            raise AssertionError("a run is doubled")
+        finally:
+            await eventually(lambda: False, 0)
+
+    with pytest.raises(WaitTimeout) as caught:
+        await fail_and_clean_up()
+
+    assert not is_timeout(caught.value)

@@ -65,7 +65,7 @@ async def test_the_leader_stays(
     cluster = make_cluster(store=SERVERS[name])
     async with Proxy(cluster.store.address) as proxy:
         for server in cluster.servers:
-            server._options = [option.replace(cluster.store.address, proxy.address) for option in server._options]
+            server.options = [option.replace(cluster.store.address, proxy.address) for option in server.options]
             cluster.launch(server)
         await asyncio.to_thread(cluster.start)
         await asyncio.to_thread(cluster.add_jobs, JOBS)

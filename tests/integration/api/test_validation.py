@@ -278,7 +278,7 @@ FIELDS = [
 ]  # fmt: skip
 
 
-@settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=60)
+@settings(suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow], max_examples=60)
 @given(st.dictionaries(st.sampled_from(FIELDS), JSON | TEXTS, max_size=6))
 async def test_any_job_is_stored_and_readable_or_rejected(api: TestClient, fields: dict[str, Any]) -> None:
     async with api.post("/v1/jobs", data=json.dumps({**job(), **fields})) as response:

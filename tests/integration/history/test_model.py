@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 import pytest
-from hypothesis import HealthCheck, given, note, settings
+from hypothesis import given, note, settings
 from hypothesis import strategies as st
 
 from dkronpy.history.contract import DayCount, Query, Retention
@@ -97,7 +97,6 @@ kept = runs.filter(lambda e: e.group % 2 == 0) | idles.filter(lambda e: e.group 
 of_one_job = kept.map(lambda e: msgspec.structs.replace(e, job="a", reason=e.reason and "overlap"))
 kept_writes = st.builds(Write, st.lists(kept, max_size=6), st.lists(chunks(), max_size=3))
 crowded = st.builds(Write, st.lists(of_one_job, min_size=1, max_size=8), st.just(()))
-slow_is_fine = settings(suppress_health_check=[HealthCheck.too_slow])
 pytestmark = pytest.mark.timeout(900)
 
 
@@ -178,25 +177,22 @@ many = st.lists(writes, max_size=12)
 mixed = st.lists(crowded | prunes | deletes | kept_writes, max_size=20)
 
 
-@slow_is_fine
 @given(many)
 async def test_writes(make_near: Make, writes: Sequence[Write]) -> None:
     await check_writes(make_near, writes)
 
 
-@slow_is_fine
 @given(many)
 async def test_concurrent_writes(make_near: Make, writes: Sequence[Write]) -> None:
     await check_concurrent_writes(make_near, writes)
 
 
-@slow_is_fine
 @given(mixed)
 async def test_deletes_and_retention(make_near: Make, steps: Sequence[Write | Delete | Prune]) -> None:
     await check_deletes_and_retention(make_near, steps)
 
 
-few = settings(slow_is_fine, max_examples=300 if FULL else 8)
+few = settings(max_examples=300 if FULL else 8)
 """Fewer examples: each takes a while in a server, and shares most of its code with SQLite or the store in memory."""
 
 

@@ -579,7 +579,7 @@ configs = st.dictionaries(
 )
 
 
-@settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
 @given(configs)
 def test_any_value_is_valid_or_rejected(tmp_path: Path, config: dict[Any, Any]):
     import yaml
@@ -589,7 +589,7 @@ def test_any_value_is_valid_or_rejected(tmp_path: Path, config: dict[Any, Any]):
         jobs_of(tmp_path)
 
 
-@settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
 @given(st.binary(max_size=80), st.sampled_from(["dsari.yaml", "dsari.json"]))
 def test_any_file_is_valid_or_rejected(tmp_path: Path, content: bytes, name: str):
     (tmp_path / name).write_bytes(content)

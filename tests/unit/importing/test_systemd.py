@@ -410,7 +410,7 @@ def test_any_text_is_read_or_rejected(text: str) -> None:
             continue
 
 
-@settings(max_examples=20, deadline=None)
+@settings(max_examples=20)
 @given(st.lists(st.text(alphabet="abx 1'\"$\\#;=%@~*`-", max_size=8), max_size=20))
 def test_a_shell_reads_the_accepted_variables_alike(
     tmp_path_factory: pytest.TempPathFactory, values: list[str]

@@ -76,7 +76,7 @@ def values(digest: bytes) -> list[float]:
     return sorted(mean for mean, weight in found for _ in range(round(weight)))
 
 
-@settings(deadline=None, max_examples=40)
+@settings(max_examples=40)
 @given(
     st.lists(
         st.one_of(

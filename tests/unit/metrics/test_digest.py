@@ -31,7 +31,7 @@ def off(ordered: list[float], value: float, quantile: float) -> float:
     return max(below - quantile, quantile - above, 0)
 
 
-@settings(deadline=None, max_examples=60)
+@settings(max_examples=60)
 @given(
     rng=st.randoms(use_true_random=True),
     spreads=st.lists(st.sampled_from(sorted(SPREADS)), min_size=1, max_size=3),

@@ -57,7 +57,7 @@ async def test_problems_show_no_secret(folder: Path, text: str, message: str) ->
     assert "s3cret" not in str(caught.value)
 
 
-@settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
 @given(st.binary(max_size=40) | st.text(alphabet="a: {}[]'\"&*!-\n\t1.", max_size=30).map(str.encode))
 async def test_any_content_gives_an_entry_or_an_error(folder: Path, content: bytes) -> None:
     (folder / "dkron-processor-email.yml").write_bytes(b"a: {host: h}\n" + content)
