@@ -10,6 +10,7 @@ import sys
 import time
 
 from dkronpy.record.command_line import FILES
+from dkronpy.runner.libc import spawn_in_session
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -212,13 +213,12 @@ def _start_deliverer(spool: str) -> None:
         # Close what the recorder has inherited, such as the lock of `flock`, or nobody else can get it.
         closed = [(os.POSIX_SPAWN_CLOSE, other) for other in range(LOCK + 1, min(os.sysconf("SC_OPEN_MAX"), 256))]
         os.chdir(_ROOT)  # makes Python find the same release
-        os.posix_spawn(
+        spawn_in_session(
             sys.executable,
             [sys.executable, "-m", "dkronpy.record", spool],
             os.environ,
-            file_actions=[*descriptors, *closed],
-            setsid=True,
-            setsigmask=[signal.SIGTERM],  # which the deliverer handles; systemd may send it at once
+            [*descriptors, *closed],
+            blocked=[signal.SIGTERM],  # which the deliverer handles; systemd may send it at once
         )
     finally:
         os.close(lock)

@@ -11,6 +11,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
+from dkronpy.runner.libc import memory_file
+
 ROOT: Final = Path(__file__).parents[2]
 """The working directory in which Python finds this release."""
 
@@ -25,7 +27,7 @@ async def run_child(module: str, *arguments: str, given: bytes, **options: Any) 
     the processes that it has started are killed. Raises OSError.
 
     The event loop would start it with a full fork. gRPC then goes on in the copy, and takes the answers of etcd."""
-    with open(os.memfd_create("input"), "w+b") as file:  # noqa: ASYNC230
+    with open(memory_file("input"), "w+b") as file:  # noqa: ASYNC230
         file.write(given)
         file.seek(0)
         command = module_command(module, *arguments)

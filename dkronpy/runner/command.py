@@ -54,20 +54,6 @@ def locate(program: str, env: dict[str, str]) -> str:
     raise NotStartedError(f"command not found: {_shown(program)} is in no directory of PATH; {hint}", 127)
 
 
-def open_input(payload: bytes | None) -> int:
-    """Open a file with the payload. Unlike a pipe it has no size limit, never blocks, and outlives the runner."""
-    try:
-        if payload is None:
-            return os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
-        fd = os.memfd_create("payload")
-        with open(fd, "wb", closefd=False) as file:
-            file.write(payload)
-        os.lseek(fd, 0, os.SEEK_SET)
-    except OSError as error:
-        raise NotStartedError(f"payload: can't be prepared as standard input: {error.strerror}") from error
-    return fd
-
-
 def explain(error: Exception, program: str) -> NotStartedError:
     """Explain the error to the person who wrote the job."""
     if not isinstance(error, OSError):
@@ -93,11 +79,23 @@ def _shown(program: str) -> str:
 # ---- The script.
 
 
+def _replace_input(payload: bytes | None) -> None:
+    """Standard input is a file in memory. Let it hold only the payload."""
+    if payload is None:
+        os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
+        return
+    with open(0, "r+b", closefd=False) as file:
+        file.seek(0)
+        file.write(payload)
+        file.truncate()
+    os.lseek(0, 0, os.SEEK_SET)
+
+
 def _become_command() -> None:
     """Standard input describes the command. Raises NotStartedError."""
     argv, env, cwd, preferred, payload, account = marshal.load(sys.stdin.buffer)
     try:
-        os.dup2(open_input(payload), 0)
+        _replace_input(payload)
         enter(cwd, preferred, env)
         path = locate(argv[0], env)
         if account:

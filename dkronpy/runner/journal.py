@@ -13,6 +13,7 @@ because the order is durable before the start.
 from __future__ import annotations
 
 import asyncio
+import errno
 import logging
 import os
 import zlib
@@ -144,7 +145,7 @@ class Journal:
         self._failed = ""
         header = os.pread(self._fd, len(_HEADER), 0)
         if not header.strip(b"\0"):
-            os.posix_fallocate(self._fd, 0, _STEP)
+            _allocate(self._fd, 0, _STEP)
             os.pwrite(self._fd, _HEADER, 0)
             os.fsync(self._fd)
             sync_directory(path.parent)
@@ -175,7 +176,7 @@ class Journal:
         wanted = self._end + len(data) + room
         if wanted > self._allocated:
             allocated = -(-wanted // _STEP) * _STEP
-            os.posix_fallocate(self._fd, self._allocated, allocated - self._allocated)
+            _allocate(self._fd, self._allocated, allocated - self._allocated)
             self._allocated = allocated
         _write(self._fd, data, self._end)
         self._end += len(data)
@@ -222,7 +223,7 @@ class Journal:
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
         try:
             allocated = -(-(len(data) + room) // _STEP) * _STEP
-            os.posix_fallocate(fd, 0, allocated)
+            _allocate(fd, 0, allocated)
             _write(fd, data, 0)
             os.fsync(fd)
             path.rename(self._path)
@@ -320,6 +321,17 @@ def _scan(file: BinaryIO, path: Path) -> Iterator[tuple[Record, int]]:
 def _frame(record: Record) -> bytes:
     payload = _encoder.encode(record)
     return len(payload).to_bytes(4, "big") + zlib.crc32(payload).to_bytes(4, "big") + payload
+
+
+def _allocate(fd: int, position: int, length: int) -> None:
+    """Reserve space for bytes that hold no records."""
+    try:
+        os.posix_fallocate(fd, position, length)
+    except OSError as error:
+        if error.errno not in {errno.EOPNOTSUPP, errno.EINVAL, errno.ENOSYS, errno.EPERM}:
+            raise
+        # The file system can't do it. glibc then writes the blocks by itself, but musl doesn't.
+        _write(fd, bytes(length), position)
 
 
 def _write(fd: int, data: bytes, position: int) -> None:

@@ -51,8 +51,6 @@ class LocalExecution:
         """The look-up of its user, which comes before the start."""
         self.task: asyncio.Task[Outcome] | None = None
         """The request of an `http` execution."""
-        self.pidfd = -1
-        """The main process, if an earlier runner started it."""
         self.pipe = -1
         self.timer: asyncio.TimerHandle | None = None
         self.trailing = False

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import ctypes
-import fcntl
 import logging
 import os
 import resource
 import select
 import signal
-import struct
 import subprocess
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -20,6 +18,7 @@ from pathlib import Path
 from typing import Final, NamedTuple, TypeVarTuple
 
 from dkronpy.model.execution import Usage
+from dkronpy.runner import libc
 from dkronpy.runner.measured import measured
 from dkronpy.runner.rights import as_owner
 
@@ -45,9 +44,6 @@ _OUT_OF_REACH: Final = (FileNotFoundError, ProcessLookupError, PermissionError)
 _TICKS: Final = os.sysconf("SC_CLK_TCK")
 _PAGE: Final = os.sysconf("SC_PAGE_SIZE")
 _PR_SET_CHILD_SUBREAPER: Final = 36
-_PIDFD_GET_INFO: Final = 0xC040FF0B  # _IOWR(0xFF, 11, 64 bytes): linux/pidfd.h
-_PIDFD_INFO_EXIT: Final = 1 << 3
-_PIDFD_INFO_CODE: Final = 60  # offset of the wait status in struct pidfd_info
 
 
 class Account(NamedTuple):
@@ -131,7 +127,7 @@ def _spawn(path: str, argv: tuple[str, ...], env: Mapping[str, str], stdin: int,
     redirections = [(os.POSIX_SPAWN_DUP2, source, target) for source, target in ((stdin, 0), (output, 1), (output, 2))]
     raised = _lower_file_limit()
     try:
-        return os.posix_spawn(path, argv, env, file_actions=redirections, setsid=True, setsigdef=_MAYBE_IGNORED)
+        return libc.spawn_in_session(path, argv, env, redirections, default=_MAYBE_IGNORED)
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, raised)
 
@@ -212,27 +208,11 @@ def reap() -> Iterator[tuple[int, int, Usage]]:
         yield pid, os.waitstatus_to_exitcode(status), Usage(*measured(used))
 
 
-def unrelated_exit_code(pidfd: int) -> int | None:
-    """Return how a process that isn't our child ended, in the form of `reap`. None if that isn't known yet.
-
-    Raises: OSError if the kernel doesn't support this (before Linux 6.15).
-    """
-    info = bytearray(64)
-    struct.pack_into("=Q", info, 0, _PIDFD_INFO_EXIT)
-    try:
-        fcntl.ioctl(pidfd, _PIDFD_GET_INFO, info)
-    except ProcessLookupError:
-        return None
-    if not struct.unpack_from("=Q", info)[0] & _PIDFD_INFO_EXIT:
-        return None
-    return os.waitstatus_to_exitcode(struct.unpack_from("=i", info, _PIDFD_INFO_CODE)[0])
-
-
 def find(pid: int) -> Process | None:
-    """Return the process with this pid, or None."""
+    """Return the process with this pid, or None. /proc may be mounted so that it hides those of other users."""
     try:
         file = os.open(f"/proc/{pid}/stat", os.O_RDONLY | os.O_CLOEXEC)
-    except FileNotFoundError:
+    except _OUT_OF_REACH:
         return None
     try:
         text = os.read(file, 4096)

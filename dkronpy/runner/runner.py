@@ -6,6 +6,7 @@ import asyncio
 import logging
 import os
 import signal
+import socket
 from collections.abc import Mapping
 from typing import Any, Final
 
@@ -64,10 +65,14 @@ class Runner:
 
     async def listen(self) -> None:
         """Start to accept connections. Raises: OSError."""
+        self._slot.socket.unlink(missing_ok=True)
+        listener = socket.socket(socket.AF_UNIX)
         with self._slot.socket_address() as address:
-            self._listener = await self._loop.create_unix_server(
-                lambda: MessageSocket(FromAgent, self._on_message, self._on_closed), address
-            )
+            listener.bind(address)
+        # From Python 3.13 on, `create_unix_server` deletes its address at the end, which by then means another file.
+        self._listener = await self._loop.create_server(
+            lambda: MessageSocket(FromAgent, self._on_message, self._on_closed), sock=listener
+        )
         for signum in (signal.SIGTERM, signal.SIGINT):
             self._loop.add_signal_handler(signum, self._asked_to_end)
         self._loop.add_signal_handler(signal.SIGHUP, lambda: None)

@@ -24,6 +24,7 @@ from dkronpy.runner import command, process
 from dkronpy.runner.child import ROOT, module_command
 from dkronpy.runner.command import NotStartedError
 from dkronpy.runner.directories import Directories
+from dkronpy.runner.libc import memory_file
 from dkronpy.runner.mounts import Mounts, leads_to
 from dkronpy.runner.secret_values import KEY
 from dkronpy.runner.spool import SpoolOutput
@@ -160,8 +161,22 @@ class _Start(NamedTuple):
     account: process.Account | None
 
 
+def _open_input(payload: bytes | None) -> int:
+    """Open a file with the payload. Unlike a pipe it has no size limit, never blocks, and outlives the runner."""
+    try:
+        if payload is None:
+            return os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
+        fd = memory_file("payload")
+        with open(fd, "wb", closefd=False) as file:
+            file.write(payload)
+        os.lseek(fd, 0, os.SEEK_SET)
+    except OSError as error:
+        raise NotStartedError(f"payload: can't be prepared as standard input: {error.strerror}") from error
+    return fd
+
+
 def _directly(start: _Start) -> process.Child:
-    stdin = command.open_input(start.payload)
+    stdin = _open_input(start.payload)
     try:
         command.enter(start.cwd, start.preferred, start.env)  # the new process inherits the runner's directory
         return process.spawn(command.locate(start.argv[0], start.env), start.argv, start.env, stdin, start.account)
@@ -184,9 +199,9 @@ def _as_user(start: _Start) -> process.Child:
             os.pwrite(reason.fileno(), marshal.dumps((str(failure), failure.exit_code)), 0)
             raise
 
-    stdin = command.open_input(start.payload)
+    stdin = _open_input(start.payload)
     try:
-        with open(os.memfd_create("reason"), "rb") as reason:
+        with open(memory_file("reason"), "rb") as reason:
             try:
                 return process.spawn(start.argv[0], start.argv, start.env, stdin, start.account, become_command)
             except subprocess.SubprocessError as error:
@@ -203,7 +218,7 @@ def _by_script(start: _Start, base: Mapping[str, str], account: process.Account 
     """The script runs as `account`. The job's variables could disturb Python. So it only gets those by which the next
     runner knows the run."""
     env = {**base, **{name: start.env[name] for name in (process.MARK, KEY) if name in start.env}}
-    stdin = command.open_input(marshal.dumps((*start[:-1], tuple(start.account or ()))))
+    stdin = _open_input(marshal.dumps((*start[:-1], tuple(start.account or ()))))
     try:
         return process.spawn(sys.executable, _SCRIPT, env, stdin, account)
     except (OSError, ValueError, subprocess.SubprocessError) as error:

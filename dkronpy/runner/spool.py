@@ -71,6 +71,8 @@ INLINE: Final = 8 << 10
 """The most bytes of output that a result carries with it."""
 
 _TURN: Final = 256 << 10  # bytes read from one execution before others get a turn
+_NO_SPLICE: Final = frozenset({errno.EINVAL, errno.ENOSYS, errno.EOPNOTSUPP, errno.EPERM})
+"""How a file system, a kernel or a seccomp filter refuses `splice`."""
 
 
 def spool_name(key: Key) -> str:
@@ -134,6 +136,7 @@ class SpoolOutput:
         self._start = 0
         self._hash = hashlib.sha256()
         self._whole = True
+        self._can_splice = True
         self._at_line_start = True
         self._marks: OutputMarks | None = OutputMarks()
         self.size = 0
@@ -186,7 +189,7 @@ class SpoolOutput:
         can write to it.
 
         The kernel moves the bytes, so none are lost if the runner dies between reading and writing, unless they have to
-        be masked.
+        be masked, or the system has no `splice`.
         """
         poller = select.poll()
         poller.register(pipe, select.POLLIN)
@@ -258,7 +261,7 @@ class SpoolOutput:
     def _move(self, pipe: int, most: int) -> int:
         """Move bytes from `pipe` into the spool, and return how many."""
         try:
-            if self.mask is not None:
+            if self.mask is not None or not self._can_splice:
                 data = os.read(pipe, most)
                 self.append(data)
                 return len(data)
@@ -266,6 +269,9 @@ class SpoolOutput:
         except BlockingIOError:
             return 0  # another process has read the bytes
         except OSError as error:
+            if error.errno in _NO_SPLICE and self._fd >= 0:
+                self._can_splice = False
+                return 0
             if self._make_room(error):
                 return 0
             data = os.read(pipe, most)

@@ -5,12 +5,12 @@ from __future__ import annotations
 import asyncio
 import errno
 import fcntl
-import logging
 import os
 import signal
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from typing import Final, Protocol
 
 from dkronpy.model.execution import State
@@ -26,8 +26,7 @@ from dkronpy.runner.process import Readers
 from dkronpy.runner.secret_values import KEY, unlocked
 from dkronpy.runner.shell import Launcher
 from dkronpy.runner.users import Login
-
-log = logging.getLogger(__name__)
+from dkronpy.runner.watch import ProcessWatch
 
 _CHECK_EVERY: Final = 0.1  # seconds between checks for remaining processes of an execution that is being stopped
 _KILLED_WITHIN: Final = 10**9  # ns to wait until killed processes have ended
@@ -110,6 +109,8 @@ class Supervisor:
         self._limited: set[LocalExecution] = set()
         self._copied: set[LocalExecution] = set()
         """Executions whose output other processes can read as a file."""
+        self._exit_codes: set[asyncio.Task[int | None]] = set()
+        """The tasks that wait for the exit code of an adopted process."""
         self._discarded: set[int] = set()
         self._none_discarded = asyncio.Event()
         self._checking = False
@@ -157,8 +158,8 @@ class Supervisor:
             return
         if members and spawned.main.is_(members[0]):
             with suppress(ProcessLookupError):  # the process has just ended
-                execution.pidfd = os.pidfd_open(spawned.main.pid)
-                self._readers.add(execution.pidfd, self._adopted_exited, execution)
+                watch = ProcessWatch(spawned.main.pid)
+                watch.on_end(partial(self._adopted_exited, execution, watch))
                 self._watch(execution)
                 return
         self._exited(execution, None)
@@ -301,26 +302,18 @@ class Supervisor:
         main = execution.main.pid if execution.main else 0
         self._children = {pid: execution for pid in pids if pid != main} | self._children
 
-    def _adopted_exited(self, execution: LocalExecution) -> None:
-        self._readers.remove(execution.pidfd)
+    def _adopted_exited(self, execution: LocalExecution, watch: ProcessWatch) -> None:
+        def done(task: asyncio.Task[int | None]) -> None:
+            self._exit_codes.remove(task)
+            watch.close()
+            if not task.cancelled():  # the runner ends
+                self._exited(execution, task.result())
+
         if execution.stopping is None:
             self._cancel_timer(execution)  # it ended in time
-        self._poll_exit_code(execution, self._loop.time() + _REAPED_WITHIN)
-
-    def _poll_exit_code(self, execution: LocalExecution, until: float) -> None:
-        """Read the exit code of an adopted process. It is available once the parent has reaped the process, on kernels
-        that support it."""
-        try:
-            code = process.unrelated_exit_code(execution.pidfd)
-        except OSError as error:
-            log.info("the kernel can't report how %s ended: %s", execution.main, error)
-            until, code = 0.0, None
-        if code is None and self._loop.time() < until:
-            self._loop.call_later(_CHECK_EVERY, self._poll_exit_code, execution, until)
-            return
-        os.close(execution.pidfd)
-        execution.pidfd = -1
-        self._exited(execution, code)
+        task = self._loop.create_task(watch.exit_code(_REAPED_WITHIN))
+        self._exit_codes.add(task)
+        task.add_done_callback(done)
 
     def _exited(self, execution: LocalExecution, code: int | None) -> None:
         """Handle the end of an adopted process."""

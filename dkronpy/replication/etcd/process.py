@@ -19,6 +19,7 @@ from typing import Final
 
 from dkronpy.replication.files import ReplicationError
 from dkronpy.replication.rules import OLDEST, minor
+from dkronpy.runner.watch import ProcessWatch
 
 STOPPING: Final = 3.0
 """Seconds that etcd has to hand over its lead and end."""
@@ -85,7 +86,7 @@ class EtcdProcess:
         self._directory = directory
         self._on_end = on_end
         self._log = directory / "etcd.log"
-        self._pidfd: int | None = None
+        self._watch: ProcessWatch | None = None
         self._ended = asyncio.Event()
         self._ended.set()
         self._wanted = False
@@ -95,7 +96,7 @@ class EtcdProcess:
 
     @property
     def running(self) -> bool:
-        return self._pidfd is not None
+        return self._watch is not None
 
     def has_crashed(self) -> bool:
         """Whether the process has ended by itself. Says so only once."""
@@ -133,16 +134,16 @@ class EtcdProcess:
         self._follow(process.pid, environment)
 
     def _follow(self, pid: int, options: Mapping[str, str]) -> None:
-        self._pidfd, self.options, self._wanted = os.pidfd_open(pid), options, True
+        self._watch = watch = ProcessWatch(pid)
+        self.options, self._wanted = options, True
         self._ended.clear()
-        asyncio.get_running_loop().add_reader(self._pidfd, self._reap, self._pidfd)
+        watch.on_end(functools.partial(self._reap, watch))
 
-    def _reap(self, pidfd: int) -> None:
-        asyncio.get_running_loop().remove_reader(pidfd)
+    def _reap(self, watch: ProcessWatch) -> None:
         with suppress(ChildProcessError):  # an adopted process is not a child
-            os.waitid(os.P_PIDFD, pidfd, os.WEXITED)
-        os.close(pidfd)
-        self._pidfd = None
+            os.waitpid(watch.pid, os.WNOHANG)
+        watch.close()
+        self._watch = None
         self._ended.set()
         self._on_end()
 
@@ -158,9 +159,8 @@ class EtcdProcess:
             await self._ended.wait()
 
     def _send(self, number: signal.Signals) -> None:
-        if self._pidfd is not None:
-            with suppress(ProcessLookupError):
-                signal.pidfd_send_signal(self._pidfd, number)
+        if self._watch is not None:
+            self._watch.send(number)
 
     # ---- its log
 
