@@ -133,6 +133,8 @@ def awaits_its_node(board: Board, execution: Execution) -> bool:
         fit = board.candidates.of(job)
     except ValueError:  # the tags are invalid: see `find_nodes`
         return False
+    if execution.node in fit.in_session:  # no step has been planned since the node left, so `fit` is out of date
+        return True
     until = execution.fire + longest_wait(job, board.schedule(job), execution.trigger)
     return board.now < until and not fit.in_session and (execution.node, "") in fit.absent
 

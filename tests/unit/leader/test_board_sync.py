@@ -18,6 +18,7 @@ from dkronpy.leader.board_sync import unadopted_edits
 from dkronpy.model.job import Edit, Job
 from dkronpy.store.contract import Page
 from tests.support.memory_store import MemoryStore
+from tests.support.waiting import eventually
 from tests.unit.leader.test_sessions import leading
 
 KEYS = Keys("test")
@@ -155,7 +156,7 @@ async def test_other_tasks_go_on_while_a_board_loads_and_their_edits_reach_it(mo
         resources = bench.leader._resources
         for number in range(50):
             await edit(bench.jobs, f"job{number}")
-        await bench.eventually(lambda: len(resources.mirror.states) == 50)
+        await eventually(lambda: len(resources.mirror.states) == 50)
         loading = asyncio.create_task(board_sync.load_board(resources, 1))
         await asyncio.sleep(0)
         await edit(bench.jobs, "meanwhile")

@@ -10,9 +10,12 @@ from dkronpy.leader.term import take_over
 from dkronpy.model.job import Job
 from dkronpy.model.member import Member
 from dkronpy.model.units import SECOND
+from tests.support.virtual_time import on_virtual_clocks
+from tests.support.waiting import eventually
 from tests.unit.leader.test_sessions import leading
 
 
+@on_virtual_clocks
 async def test_the_next_leader_knows_everything_that_was_decided() -> None:
     async with leading() as bench:
         resources, loop = bench.leader._resources, asyncio.get_running_loop()
@@ -20,15 +23,15 @@ async def test_the_next_leader_knows_everything_that_was_decided() -> None:
         resources.mirror._apply = lambda events: loop.call_later(0.3, apply, events)  # type: ignore[method-assign, assignment]
         session = bench.attach()
         await bench.jobs.put(Job("job", 0, schedule="* * * * * *", executor="shell"), by="test")
-        await bench.eventually(session.orders)
+        await eventually(session.orders)
 
         object.__setattr__(resources, "now", lambda: time.time_ns() + 2 * SECOND)
-        await bench.eventually(lambda: bench.leader.clock_set)
+        await eventually(lambda: bench.leader.clock_set)
         correction = ClockCorrection(resources, bench.epoch, clock_set=True)
         first, bench.leader = bench.leader, await take_over(resources, bench.epoch, correction)
         running = asyncio.create_task(bench.leader.run())
         later = bench.attach()
-        await bench.eventually(lambda: len(later.orders()) > 3)
+        await eventually(lambda: len(later.orders()) > 3)
         ordered = {run.key for run in [*session.orders(), *later.orders()]}
         bench.leader.stop()
         await running
@@ -37,6 +40,7 @@ async def test_the_next_leader_knows_everything_that_was_decided() -> None:
         assert recorded == {key[1] for key in ordered}, "a run started without a record"
 
 
+@on_virtual_clocks
 async def test_a_leader_notices_a_clock_change_during_its_start() -> None:
     async with leading() as bench:
         resources, ahead = bench.leader._resources, [3600 * SECOND]

@@ -12,6 +12,7 @@ from dkronpy.model.job import Job
 from dkronpy.model.member import EXECUTORS, Member, MemberStatus
 from dkronpy.model.options import Description, Option, OptionType
 from dkronpy.model.order import Inventory
+from tests.support.waiting import eventually
 from tests.unit.leader.test_sessions import leading
 
 OLD = Description("count", options=(Option("to", OptionType.INTEGER, required=True),), package="counting 1.0")
@@ -54,17 +55,17 @@ async def test_the_store_has_what_the_nodes_have(monkeypatch) -> None:
         session = bench.attach()
         assert "count" not in executors.known()
         sessions.receive(session, Inventory("spool", (), executors=(OLD,)))
-        await bench.eventually(lambda: "count" in mirror.executors)
+        await eventually(lambda: "count" in mirror.executors)
         assert executors.check("count", {}) == [("executor_config.to", "is empty: write it")]
         assert executors.check("count", {"to": "3"}) == []
 
         await bench.jobs.put(Job("job", 0, schedule="@manually", executor="count"), by="test")
         sessions.receive(session, Inventory("spool", ()))
         await bench.ask()
-        await bench.eventually(lambda: mirror.states.get("job") and mirror.states["job"].value.missed_count)
+        await eventually(lambda: mirror.states.get("job") and mirror.states["job"].value.missed_count)
         assert "count" in mirror.executors, "a job needs it"
         await bench.jobs.delete("job", by="test")
-        await bench.eventually(lambda: "count" not in mirror.executors)
+        await eventually(lambda: "count" not in mirror.executors)
         assert "count" not in executors.known()
 
 

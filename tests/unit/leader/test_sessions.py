@@ -48,6 +48,7 @@ from dkronpy.rpc.channel import MAX_FRAME
 from dkronpy.store.contract import Guard, Operation
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryData, MemoryStore
+from tests.support.virtual_time import on_virtual_clocks
 from tests.support.waiting import eventually
 
 
@@ -163,6 +164,7 @@ async def leading(lost_after: float = 120, send: Send = nobody, **more: Any) -> 
             await watching
 
 
+@on_virtual_clocks
 async def test_an_order_planned_for_one_session_is_not_sent_in_the_next() -> None:
     async with leading() as bench:
         first = bench.attach()
@@ -180,6 +182,7 @@ async def test_an_order_planned_for_one_session_is_not_sent_in_the_next() -> Non
         assert len(second.orders()) == 1
 
 
+@on_virtual_clocks
 async def test_orders_that_are_large_together_are_sent_apart() -> None:
     """A node ends the channel when a frame is too long."""
     async with leading() as bench:
@@ -192,6 +195,7 @@ async def test_orders_that_are_large_together_are_sent_apart() -> None:
         assert max(len(msgspec.msgpack.encode(message)) for message in session.sent) < MAX_FRAME // 4
 
 
+@on_virtual_clocks
 async def test_no_order_is_sent_before_the_inventory() -> None:
     async with leading() as bench:
         bench.leader.sessions.detach(bench.attach())
@@ -203,6 +207,7 @@ async def test_no_order_is_sent_before_the_inventory() -> None:
         await eventually(session.orders)
 
 
+@on_virtual_clocks
 async def test_a_rejected_order_is_repeated_once_in_the_next_session() -> None:
     async with leading() as bench:
         first = bench.attach()
@@ -217,6 +222,7 @@ async def test_a_rejected_order_is_repeated_once_in_the_next_session() -> None:
         assert len(second.orders()) == 1
 
 
+@on_virtual_clocks
 async def test_nodes_get_start_leases_while_the_leader_has_its_lease() -> None:
     async with leading() as bench:
         session = bench.attach()
@@ -226,6 +232,7 @@ async def test_nodes_get_start_leases_while_the_leader_has_its_lease() -> None:
         assert [message for message in session.sent if isinstance(message, LeaseGrant)] == [LeaseGrant(7)]
 
 
+@on_virtual_clocks
 async def test_a_start_lease_that_had_to_wait_comes_before_the_next_order() -> None:
     async with leading() as bench:
         session = bench.attach()
@@ -237,6 +244,7 @@ async def test_a_start_lease_that_had_to_wait_comes_before_the_next_order() -> N
         assert session.sent[0] == LeaseGrant(8)
 
 
+@on_virtual_clocks
 async def test_acknowledges_a_stored_result_but_not_a_stored_loss() -> None:
     async with leading(lost_after=0.5) as bench:
         session = bench.attach()
@@ -254,6 +262,7 @@ async def test_acknowledges_a_stored_result_but_not_a_stored_loss() -> None:
 
 
 @pytest.mark.parametrize("policy", [CatchupPolicy.ALL, CatchupPolicy.NONE])
+@on_virtual_clocks
 async def test_an_unconfirmed_fire_waits_for_its_only_node_within_the_window(policy: CatchupPolicy) -> None:
     async with leading(lost_after=0.1) as bench:
         session = bench.attach()
@@ -270,15 +279,31 @@ async def test_an_unconfirmed_fire_waits_for_its_only_node_within_the_window(pol
             await eventually(lambda: first in session.orders())
 
 
+@on_virtual_clocks
+async def test_an_unconfirmed_fire_also_waits_for_a_node_that_leaves_during_a_slow_commit() -> None:
+    async with leading(lost_after=10) as bench:
+        session = bench.attach()
+        await bench.jobs.put(Job("job", 0, schedule="@every 1s", executor="shell"), by="test")
+        first, *_ = await eventually(session.orders)
+        bench.store.held.clear()
+        await bench.store.waits.wait()
+        bench.leader.sessions.detach(session)
+        await asyncio.sleep(10 + 3 * CHECK)
+        bench.store.held.set()
+        await asyncio.sleep(3 * CHECK)
+        assert bench.history.state(first.key) is None
+        session = bench.attach()
+        await eventually(lambda: first in session.orders())
+
+
+@on_virtual_clocks
 async def test_a_returning_node_resets_the_time_of_its_absence() -> None:
     async with leading(lost_after=60) as bench:
-        absent = bench.leader.sessions._missing
         session = bench.attach()
         await bench.ask_for_a_run()
         (run,) = await eventually(session.orders)
         bench.leader.sessions.detach(session)
-        await eventually(lambda: "n1" in absent)
-        absent["n1"] -= 40  # n1 has been absent for 40 s
+        await asyncio.sleep(40)
         session = bench.leader.sessions.attach("n1", RecordingSession)
         bench.leader.sessions.receive(session, Ended(run.key, State.SUCCESS, 1, 2, 0))
         await eventually(lambda: [m for m in session.sent if isinstance(m, ResultsStored)])
@@ -286,12 +311,11 @@ async def test_a_returning_node_resets_the_time_of_its_absence() -> None:
         await bench.ask()
         (again,) = await eventually(session.orders)
         bench.leader.sessions.detach(session)
-        await eventually(lambda: "n1" in absent)
-        absent["n1"] -= 40
-        await asyncio.sleep(1.5 * CHECK)
+        await asyncio.sleep(40)
         assert bench.history.state(again.key) is None
 
 
+@on_virtual_clocks
 async def test_a_leader_whose_watch_missed_edits_steps_down() -> None:
     async def lead() -> None:
         async with leading() as bench:
@@ -307,6 +331,7 @@ async def test_a_leader_whose_watch_missed_edits_steps_down() -> None:
     assert "edits are missing" in str(deposed)
 
 
+@on_virtual_clocks
 async def test_an_order_has_the_secrets_that_its_job_names(caplog: pytest.LogCaptureFixture) -> None:
     async with leading() as bench:
         secrets = bench.leader._resources.catalog.secrets
@@ -329,6 +354,7 @@ async def test_an_order_has_the_secrets_that_its_job_names(caplog: pytest.LogCap
 
 
 @pytest.mark.parametrize(("executor", "option"), [("docker", "shell"), ("kubernetes", "shell"), ("ssh", "passphrase")])
+@on_virtual_clocks
 async def test_a_node_gets_no_option_that_it_would_ignore(executor: str, option: str) -> None:
     async with leading() as bench:
         sessions = bench.leader.sessions
@@ -345,6 +371,7 @@ async def test_a_node_gets_no_option_that_it_would_ignore(executor: str, option:
 
 
 @pytest.mark.parametrize(("takes_secrets", "reason"), [(True, "there is no secret 'db'"), (False, "upgrade it")])
+@on_virtual_clocks
 async def test_a_run_fails_if_it_can_not_get_its_secrets(takes_secrets: bool, reason: str) -> None:
     async with leading() as bench:
         session = bench.leader.sessions.attach("n1", RecordingSession)
@@ -358,6 +385,7 @@ async def test_a_run_fails_if_it_can_not_get_its_secrets(takes_secrets: bool, re
         assert session.orders() == []
 
 
+@on_virtual_clocks
 async def test_a_node_that_can_not_fill_a_url_gets_no_such_order() -> None:
     async with leading() as bench:
         await bench.leader._resources.catalog.secrets.put("db", "hunter2", None, by="test")
