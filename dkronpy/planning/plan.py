@@ -6,7 +6,7 @@ import heapq
 
 import msgspec
 
-from dkronpy.model.execution import Execution, Reason, State
+from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.job import Job
 from dkronpy.model.order import Key, Kill
 from dkronpy.model.standby import with_counters
@@ -14,8 +14,8 @@ from dkronpy.planning.adoption import adopt_edits, forget_deleted
 from dkronpy.planning.backfills import start_backfills
 from dkronpy.planning.board import Board
 from dkronpy.planning.counters import uncounted
-from dkronpy.planning.dependents import start_dependents
-from dkronpy.planning.exclusions import among, early_fires
+from dkronpy.planning.dependents import leave_store, start_dependents
+from dkronpy.planning.exclusions import among, early_fires, pack
 from dkronpy.planning.external_runs import apply_reports, check_runs
 from dkronpy.planning.missing_nodes import Blocker, order_expired
 from dkronpy.planning.overdue import find_overdue
@@ -187,7 +187,7 @@ def _resend_orders(board: Board, step: Step, now: int) -> None:
             continue  # the session has ended; the inventory of the next one shows what the node lacks
         job = board.job_of(execution)
         if job is None:
-            board.inbox.lost.append((key, "the job was deleted before its order was confirmed"))
+            _withdraw_of_deleted_job(board, step, execution, now)
             continue
         if _withheld(board, step, job, execution, now) or withdraw_if_refused(board, step, job, execution, now):
             continue
@@ -198,6 +198,23 @@ def _resend_orders(board: Board, step: Step, now: int) -> None:
             execution = msgspec.structs.replace(execution, spool=spool)
             replace(board, step, execution)
         order(board, step, job, execution)
+
+
+def _withdraw_of_deleted_job(board: Board, step: Step, execution: Execution, now: int) -> None:
+    """Skip an execution that its node never got, and whose job is gone.
+
+    A fire that a wrong clock has ordered before its time is forgotten instead. Its record would outlive the job's
+    history, and a new job of this name must be able to run the fire when it is due."""
+    run, state = board.runs[execution.job, execution.group], board.state(execution.job)
+    early = early_fires(state)
+    only = execution.trigger is Trigger.SCHEDULE and execution.attempt == len(run.executions) == 1
+    if state.early is not None and only and execution.fire > now and among(early, execution.fire):
+        others = msgspec.structs.replace(state.early, fires=pack(fire for fire in early if fire != execution.fire))
+        step.set_state(board.states, execution.job, msgspec.structs.replace(state, early=others))
+        board.end_run(run)
+        leave_store(board, step, run)
+    else:
+        end_execution(board, step, Blocker(Reason.DELETED).record(execution, State.SKIPPED, finished=now), now)
 
 
 def _withheld(board: Board, step: Step, job: Job, execution: Execution, now: int) -> bool:

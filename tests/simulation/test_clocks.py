@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter
+from unittest.mock import patch
 
 import pytest
 
-from dkronpy.model.execution import State, Trigger
+from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Job
 from dkronpy.model.units import SECOND
 from dkronpy.planning.exclusions import pack, unpack
@@ -58,8 +59,6 @@ def check(world: Clocked, names: list[str]) -> None:
     its job allows it."""
     ran = Counter((key[0], key[1]) for node in world.nodes.values() for key in node.starts if key[2] == 1)
     assert not [key for key, count in ran.items() if count > 1]
-    # If a job is deleted before its order is confirmed, the leader can't know whether it ran.
-    ran.update((e.job, e.fire) for e in world.history.values() if e.state is State.LOST and e.job == "edited")
     records: dict[tuple[str, int], list[State]] = {}
     for e in world.history.values():
         if e.trigger is Trigger.SCHEDULE and e.attempt <= 1:
@@ -152,6 +151,47 @@ def test_early_fires_do_not_run_again_after_the_job_was_deleted_and_created_agai
     assert not set(early) & set(ordered)
     assert world.store.states["job"].early is None, "early fires should be forgotten after their time"
     assert not world.store.states["job"].purge, "the first job's data should be deleted"
+
+
+def order_and_die(world: World) -> None:
+    """Let the leader die between its commit of an order and sending it."""
+    carry_out = world._carry_out
+    with patch.object(world, "_carry_out", lambda step: world.crash() if step.orders else carry_out(step)):
+        world.advance(SECOND)
+    assert world.board is None
+
+
+def test_an_order_that_never_arrived_is_skipped_if_its_job_was_deleted() -> None:
+    world = World(1, faults=False)
+    purged: list[Execution] = []
+    world.purged = purged.append  # type: ignore[method-assign, assignment]
+    world.take_lead()
+    world.put(Job("job", 0, schedule="* * * * * *"))
+    order_and_die(world)
+    world.delete("job")
+    world.take_lead()
+    world.advance(120 * SECOND)
+    assert [(e.state, e.reason) for e in purged] == [(State.SKIPPED, Reason.DELETED)]
+    assert not world.nodes["n1"].starts
+
+
+def test_an_early_order_that_never_arrived_leaves_its_fire_to_the_next_job() -> None:
+    world = Clocked(1, faults=False)
+    world.fail_rate = 0
+    job = Job("job", 0, schedule="* * * * * *", tags={"node": "n1"})
+    world.clock_off = world.writes_ahead = 100 * SECOND
+    world.take_lead()
+    world.put(job)
+    order_and_die(world)
+    ((_, fire),) = world.store.runs
+    world.delete("job")
+    world.clock_off = world.writes_ahead = 0
+    world.take_lead()
+    world.advance(5 * SECOND)
+    assert not world.history
+    world.put(job)
+    world.advance(110 * SECOND)
+    assert world.nodes["n1"].starts["job", fire, 1, "n1"] == fire
 
 
 def test_packed_fires_are_small() -> None:
