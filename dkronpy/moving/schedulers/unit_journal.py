@@ -77,6 +77,10 @@ class TimerLog:
     stops: list[int] = field(default_factory=list[int])
     _invocation: str = ""
     _restarts: bool = False
+    _places: dict[str, int] = field(default_factory=dict[str, int])
+    """For each invocation of the service, the place of its run in `runs`."""
+    _outputs: dict[tuple[str, ...], str] = field(default_factory=dict[tuple[str, ...], str])
+    """The output by the invocations that may have written it, the likelier first."""
 
     @classmethod
     def of(cls, entries: Iterable[JournalEntry], timer: str, *, user: bool) -> TimerLog:
@@ -86,9 +90,10 @@ class TimerLog:
             if unit_of(entry, user=user) == timer:
                 log._add_of_timer(entry)
             elif entry.fields.get("_TRANSPORT") == "stdout":
-                log._add_output(entry.fields.get("MESSAGE", ""))
+                log._add_output(entry, user=user)
             elif invocation := entry.fields.get("USER_INVOCATION_ID" if user else "INVOCATION_ID"):
                 log._add_of_service(entry, invocation)
+        log._assign_outputs()
         return log
 
     def _add_of_timer(self, entry: JournalEntry) -> None:
@@ -97,9 +102,20 @@ class TimerLog:
         elif entry.fields.get("MESSAGE_ID") == _STOPPED:
             self.stops.append(entry.time)
 
-    def _add_output(self, line: str) -> None:
-        if self.runs:
-            self._change(output=f"{self.runs[-1].output or ''}{line}\n"[-OUTPUT_TAIL:])
+    def _add_output(self, entry: JournalEntry, *, user: bool) -> None:
+        """The journal gets a service's lines and systemd's messages by different ways, so a line can stand before the
+        start of its run, or after the start of the next. The order only counts if the line doesn't name its invocation,
+        or names that of a user's systemd, as old versions do."""
+        named = entry.fields.get("_SYSTEMD_INVOCATION_ID", "")
+        writers = (named,) if named and not user else (named, self._invocation)
+        self._outputs[writers] = f"{self._outputs.get(writers, '')}{entry.fields.get('MESSAGE', '')}\n"[-OUTPUT_TAIL:]
+
+    def _assign_outputs(self) -> None:
+        for writers, text in self._outputs.items():
+            place = next((self._places[each] for each in writers if each in self._places), None)
+            if place is not None:
+                run = self.runs[place]
+                self.runs[place] = replace(run, output=f"{run.output or ''}{text}"[-OUTPUT_TAIL:])
 
     def _add_of_service(self, entry: JournalEntry, invocation: str) -> None:
         kind, message = entry.fields.get("MESSAGE_ID"), entry.fields.get("MESSAGE", "")
@@ -109,8 +125,11 @@ class TimerLog:
             if " was skipped because " in message or message.startswith("Condition check "):
                 return
             begun = entry.time if kind in (_STARTING, _STARTED) else 0
+            if self._restarts:  # the run keeps only the output of its last try
+                del self._places[self._invocation]
             self.runs.append(OldRun(self.runs.pop().started if self._restarts else begun))
             self._invocation, self._restarts = invocation, False
+            self._places[invocation] = len(self.runs) - 1
         run = self.runs[-1]
         if kind == _RESTARTS:
             self._restarts = True

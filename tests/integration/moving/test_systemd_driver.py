@@ -96,7 +96,9 @@ def test_observes_runs_and_reads_them_from_a_copy(timers: Timers) -> None:
     gone = replace(good, counterpart=Counterpart(OldScheduler.SYSTEMD, "gone.timer"))
 
     first, failed = ended_runs(good)[0], ended_runs(bad)[0]
-    assert (first.fire, first.exit_code, first.success) == (timers.fires("good")[0], 0, True)
+    assert (first.fire, first.exit_code, first.success) == (first.started // PERIOD * PERIOD, 0, True)
+    # The script reads the clock at some time during its run, which may be after the next fire.
+    assert first.started // PERIOD * PERIOD <= timers.fires("good")[0] <= first.finished
     assert first.output == "one\nzwö\n"
     assert (failed.exit_code, failed.success, failed.output) == (3, False, "no\n")
     by_hand, missing = DRIVER.observe([idle, gone])

@@ -94,6 +94,25 @@ def test_restarts_belong_to_their_run() -> None:
     assert runs_in(again) == (OldRun(at(HOUR), fire=at(HOUR), finished=at(HOUR + 4), success=True, exit_code=0),)
 
 
+def line(second: int, text: str, run: object = "") -> Entry:
+    fields = {"_TRANSPORT": "stdout", "_SYSTEMD_UNIT": "job.service", "_SYSTEMD_INVOCATION_ID": str(run)}
+    return {"__REALTIME_TIMESTAMP": str(at(second) // 1000), "MESSAGE": text, **fields}
+
+
+def test_output_belongs_to_the_run_that_wrote_it_wherever_it_stands() -> None:
+    first, second = HOUR, 2 * HOUR
+    entries = [
+        line(first, "before its start", first),
+        *ran(first),
+        line(first + 2, "without an invocation"),
+        line(second, "before the second start", second),
+        *ran(second),
+        line(3 * HOUR, "before a start that is not logged yet", 3 * HOUR),
+    ]
+    outputs = [run.output for run in runs_in(entries)]
+    assert outputs == ["before its start\nwithout an invocation\n", "before the second start\n"]
+
+
 def test_a_copy_is_read_in_the_zone_of_its_machine() -> None:
     assert [run.fire for run in runs_in(ran(HOUR), "OnCalendar=02:00", "Europe/Berlin")] == [at(HOUR)]
 
