@@ -11,10 +11,14 @@ import struct
 import subprocess
 import time
 import uuid
-from collections.abc import Iterator
-from contextlib import suppress
+from collections.abc import Callable, Generator, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
+
+from tests.support.sandbox import as_ordinary_user, own_network
+from tests.support.waiting import until
 
 ROOT = Path(__file__).resolve().parents[2]
 
@@ -69,137 +73,155 @@ def typed(page: Path) -> list[Block]:
 _SCRIPT = """
 set -eE
 trap 'echo "$block: $BASH_COMMAND: exit code $?" >&2' ERR
-for block in "$BLOCKS"/*.sh; do
-    . "$block"
-    touch "$block.done"
-    while [ ! -e "$block.next" ]; do sleep 0.05; done
+while read -r block; do
+    . "$block" < /dev/null
+    jobs -l > "$block.jobs"
+    : > "$block.done"
 done
 """
+"""Runs each file whose name it reads, and then lists its background jobs."""
+
+_AGENT_JOB = re.compile(r"^\[\d+\][-+ ] +(\d+) .*\bdkron(?:py)? agent\b", re.MULTILINE)
+
+_LINKED = ("dkronpy", "tests")
+"""Folders that pages only read. They hold most files of a checkout, and its compiled modules."""
 
 
 class Reader:
-    """Someone who types a page's commands into one shell, in a fresh checkout with `dkron` on PATH."""
+    """Someone who types a page's commands into one shell, in the folder `home`/dkronpy."""
 
-    def __init__(self, directory: Path) -> None:
-        self.checkout = directory / "dkronpy"
-        self._blocks = directory / "blocks"
-        self._log = directory / "output"
-        self._mark = f"PAGE_READER={uuid.uuid4()}"
-        self._ready = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-        self._ready.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
-        self._ready.setblocking(False)
-        self._ready.bind(str(directory / "ready"))
+    def __init__(self, home: Path, environment: Mapping[str, str], *, ordinary_user: bool = False) -> None:
+        self.folder = home / "dkronpy"
+        self.folder.mkdir()
+        self._home = home
+        self._environment = environment
+        self._ordinary_user = ordinary_user
+        self._log = home / "output"
+        self._mark = str(uuid.uuid4())
         self._serving: set[int] = set()
-        for name in subprocess.check_output(["git", "ls-files", "-z"], cwd=ROOT, text=True).split("\0"):
-            if name and (ROOT / name).is_file():
-                (self.checkout / name).parent.mkdir(parents=True, exist_ok=True)
-                shutil.copy2(ROOT / name, self.checkout / name)
-        self._lend_environment()
 
-    def _lend_environment(self) -> None:
-        """Give the checkout this one's `.venv`, as if `./dkron` had made it there."""
-        venv = self.checkout / ".venv"
-        venv.mkdir()
-        shutil.copy2(ROOT / ".venv/pyvenv.cfg", venv)
-        for name in ("bin", "lib"):
-            (venv / name).symlink_to(ROOT / ".venv" / name)
-        stamp = '. .ci/venv.sh; venv_key requirements.txt requirements-dev.txt > "$venv/stamp"'
-        subprocess.run(["sh", "-euc", f'root="$PWD"; {stamp}'], cwd=self.checkout, check=True)
+    @classmethod
+    def in_checkout(cls, home: Path) -> Reader:
+        """Return a reader whose folder is a fresh checkout, with `dkron` on PATH."""
+        environment = {key: text for key, text in os.environ.items() if not key.startswith("DKRON")}
+        reader = cls(home, environment | {"PATH": f"{ROOT}/.venv/bin:{os.environ['PATH']}"})
+        _check_out(reader.folder)
+        return reader
 
     def type(self, blocks: list[Block], within: float) -> None:
-        """Run the blocks in order. Raises AssertionError if a command fails or `within` seconds aren't enough."""
-        self._blocks.mkdir()
-        for number, block in enumerate(blocks):
-            path = self._blocks / f"{number:02}-line-{block.line}.sh"
-            if block.name:
-                path.write_text(f"cat > {block.name} <<'END OF {block.name}'\n{block.text}END OF {block.name}\n")
-            elif block.language == "python":
-                path.write_text(f"python3 - <<'END OF PROGRAM'\n{block.text}END OF PROGRAM\n")
-            else:
-                path.write_text(block.text)
-        name, _, value = self._mark.partition("=")
-        environment = {key: text for key, text in os.environ.items() if not key.startswith("DKRON")} | {
-            name: value,
-            "BLOCKS": str(self._blocks),
-            "HOME": str(self._blocks.parent),
-            "NOTIFY_SOCKET": str(self._ready.getsockname()),
-            "PATH": f"{ROOT}/.venv/bin:{os.environ['PATH']}",
-        }
+        """Run the blocks in order. After each, wait until the agents that it has started in the background are ready,
+        as their logs would tell a reader.
+
+        Raises AssertionError if a command fails, and WaitTimeout if `within` seconds aren't enough."""
+        scripts = [self._save(number, block) for number, block in enumerate(blocks)]
         deadline = time.monotonic() + within
-        try:
-            with self._log.open("wb") as log:
-                command = [*_own_network(), "bash", "-c", _SCRIPT]
-                shell = subprocess.Popen(
-                    command, cwd=self.checkout, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log
-                )
-            while shell.poll() is None:
-                assert time.monotonic() < deadline, f"not done within {within:g} s:\n{self.output()}"
-                for done in self._blocks.glob("*.done"):
-                    if self._settled(shell.pid):
-                        done.rename(done.with_suffix(".next"))
-                time.sleep(0.05)
-            assert shell.returncode == 0, self.output()
-        finally:
-            self._end_all()
-            self._ready.close()
+
+        def wait(look: Callable[[], object], what: str) -> None:
+            until(look, round(deadline - time.monotonic()), what)
+
+        with _notify_socket(self._home / "ready") as ready, self._shell(ready.getsockname()) as shell:
+            for script in scripts:
+                shell.stdin.write(f"{script}\n".encode())
+                wait(partial(_finished, shell, script), f"the commands of {script.name} end")
+                # Ask the shell, because /proc shows no arguments while a process changes its program.
+                for agent in _AGENT_JOB.findall(Path(f"{script}.jobs").read_text()):
+                    wait(partial(self._serves, int(agent), ready), f"the agent of {script.name} is ready")
+            shell.stdin.close()
+            wait(lambda: shell.poll() is not None, "the shell ends")
+            assert shell.returncode == 0
 
     def output(self) -> str:
         """The end of what the commands printed."""
         return self._log.read_bytes()[-8000:].decode(errors="replace")
 
-    def _settled(self, shell: int) -> bool:
-        """Whether every agent that the page has started is ready, as its log would tell a reader."""
+    def _save(self, number: int, block: Block) -> Path:
+        """Write a block as a script."""
+        path = self._home / f"{number:02}-line-{block.line}.sh"
+        if block.name:
+            path.write_text(f"cat > {block.name} <<'END OF {block.name}'\n{block.text}END OF {block.name}\n")
+        elif block.language == "python":
+            path.write_text(f"python3 - <<'END OF PROGRAM'\n{block.text}END OF PROGRAM\n")
+        else:
+            path.write_text(block.text)
+        return path
+
+    @contextmanager
+    def _shell(self, notify_socket: str) -> Generator[subprocess.Popen[bytes]]:
+        """Start the shell. Afterwards, kill everything that it has started, and add its output to a failure."""
+        prefix = as_ordinary_user(self._home) if self._ordinary_user else own_network()
+        own = {"HOME": str(self._home), "NOTIFY_SOCKET": notify_socket, "PAGE_READER": self._mark}
+        with (
+            self._log.open("wb") as log,
+            subprocess.Popen(
+                [*prefix, "bash", "-c", _SCRIPT],
+                bufsize=0,
+                cwd=self.folder,
+                env={**self._environment, **own},
+                stdin=subprocess.PIPE,
+                stdout=log,
+                stderr=log,
+            ) as shell,
+        ):
+            try:
+                yield shell
+            except AssertionError as error:
+                error.add_note(self.output())
+                raise
+            finally:
+                shell.kill()
+                until(lambda: not self._kill_all(), 60, "the processes of the page end")
+
+    def _serves(self, agent: int, ready: socket.socket) -> bool:
+        """Whether this agent has said that it is ready. Raises AssertionError if it has ended without that."""
+        running = Path(f"/proc/{agent}").exists()  # look first, so that its last message is read below
         with suppress(BlockingIOError):
             while True:
-                message, ancillary, _, _ = self._ready.recvmsg(4096, socket.CMSG_SPACE(12))
+                message, ancillary, _, _ = ready.recvmsg(4096, socket.CMSG_SPACE(12))
                 if b"READY=1" in message:
                     self._serving.add(struct.unpack("3i", ancillary[0][2])[0])
-        processes = dict(self._processes())
-        forks = [pid for pid, words in processes.items() if pid != shell and words == processes.get(shell)]
-        if any(_state(pid) in "RD" for pid in forks):
-            return False  # about to become the program that a block starts in the background
-        agents = {pid for pid, words in processes.items() if b"agent" in words and any(b"dkron" in it for it in words)}
-        return not any(map(_notifies, agents - self._serving))
+        assert running or agent in self._serving, "an agent has ended before it was ready"
+        return agent in self._serving
 
-    def _processes(self) -> Iterator[tuple[int, list[bytes]]]:
-        """The processes that the page has started, with their arguments. Some, such as Redis, overwrite their
-        environment but stay in the checkout."""
+    def _kill_all(self) -> bool:
+        """Kill the processes that the page has started, also detached ones, and return whether there were any. Some,
+        such as Redis, overwrite their environment but stay in the folder."""
+        found = False
         for entry in Path("/proc").iterdir():
             if entry.name.isdigit():
                 with suppress(FileNotFoundError, ProcessLookupError, PermissionError):
-                    marked = self._mark.encode() in (entry / "environ").read_bytes().split(b"\0")
-                    if marked or (entry / "cwd").readlink().is_relative_to(self.checkout):
-                        yield int(entry.name), (entry / "cmdline").read_bytes().split(b"\0")
-
-    def _end_all(self) -> None:
-        """Kill every process that the page has started, also detached ones."""
-        while found := [pid for pid, words in self._processes() if words != [b""]]:
-            for pid in found:
-                with suppress(ProcessLookupError):
-                    os.kill(pid, signal.SIGKILL)
-            time.sleep(0.05)
+                    marked = f"PAGE_READER={self._mark}".encode() in (entry / "environ").read_bytes().split(b"\0")
+                    if marked or (entry / "cwd").readlink().is_relative_to(self.folder):
+                        os.kill(int(entry.name), signal.SIGKILL)
+                        found = True
+        return found
 
 
-def _notifies(pid: int) -> bool:
-    """Whether an agent will say that it is ready. One that a drill has started again does not."""
-    with suppress(FileNotFoundError, ProcessLookupError):
-        return b"NOTIFY_SOCKET=" in Path(f"/proc/{pid}/environ").read_bytes()
-    return False
+def _finished(shell: subprocess.Popen[bytes], script: Path) -> bool:
+    """Whether the shell has run a script to its end. Raises AssertionError if a command has failed."""
+    assert shell.poll() is None, f"a command of {script.name} has failed"
+    return Path(f"{script}.done").exists()
 
 
-def _state(pid: int) -> str:
-    """Return the letter that /proc has for a process's state, `X` if it has ended."""
-    with suppress(FileNotFoundError, ProcessLookupError):
-        return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
-    return "X"
+@contextmanager
+def _notify_socket(path: Path) -> Generator[socket.socket]:
+    """Yield a socket that gets what agents tell systemd, together with their process ids."""
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as ready:
+        ready.setsockopt(socket.SOL_SOCKET, socket.SO_PASSCRED, 1)
+        ready.setblocking(False)
+        ready.bind(str(path))
+        yield ready
 
 
-def _own_network() -> list[str]:
-    """Return the prefix that runs a command with its own loopback, and for root with its own mounts. Return nothing if
-    this machine doesn't permit it."""
-    for options in (["--net", "--mount"], ["--net", "--map-root-user"]):
-        prefix = ["unshare", *options, "sh", "-c", 'PATH=$PATH:/usr/sbin:/sbin; ip link set lo up; exec "$@"', "sh"]
-        with suppress(FileNotFoundError):
-            if subprocess.run([*prefix, "true"], capture_output=True, check=False).returncode == 0:
-                return prefix
-    return []
+def _check_out(folder: Path) -> None:
+    """Fill a folder with this checkout's files, and lend it `.venv` as if `./dkron` had made it there."""
+    command = ["git", "ls-files", "-z", "--", *(f":!{name}" for name in _LINKED)]
+    for name in subprocess.check_output(command, cwd=ROOT, text=True).split("\0"):
+        if name and (ROOT / name).is_file():
+            (folder / name).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(ROOT / name, folder / name)
+    (folder / ".venv").mkdir()
+    shutil.copy(ROOT / ".venv/pyvenv.cfg", folder / ".venv")
+    for name in (*_LINKED, ".venv/bin", ".venv/lib"):
+        (folder / name).symlink_to(ROOT / name)
+    stamp = '. .ci/venv.sh; venv_key requirements.txt requirements-dev.txt > "$venv/stamp"'
+    subprocess.run(["sh", "-euc", f'root="$PWD"; {stamp}'], cwd=folder, check=True)

@@ -13,4 +13,4 @@ from tests.docs.page import ROOT, Block, Reader, typed
 @pytest.mark.timeout(600)
 def test_prometheus_answers_as_the_page_says(tmp_path: Path) -> None:
     ask = Block(0, "sh", text="python3 -m tests.docs.prometheus_queries\n")
-    Reader(tmp_path).type([*typed(ROOT / "docs" / "nrpe.md"), ask], within=500)
+    Reader.in_checkout(tmp_path).type([*typed(ROOT / "docs" / "nrpe.md"), ask], within=500)

@@ -28,7 +28,7 @@ def _with_needs(page: Path) -> object:
 @pytest.mark.parametrize("page", [_with_needs(page) for page in PAGES])
 def test_commands_run_as_typed(page: Path, tmp_path: Path) -> None:
     if blocks := typed(page):
-        Reader(tmp_path).type(blocks, within=500)
+        Reader.in_checkout(tmp_path).type(blocks, within=500)
 
 
 def _anchors(page: Path) -> set[str]:

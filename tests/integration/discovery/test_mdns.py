@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from tests.docs.page import _own_network
+from tests.support.sandbox import own_network
 
 SCENE = """
 import asyncio, json, sys
@@ -32,7 +32,7 @@ asyncio.run(main())
 
 @pytest.mark.parametrize("service", ["_dkron._tcp", "dkron"])
 def test_servers_that_announce_themselves_are_found(service):
-    if not (isolated := _own_network()):
+    if not (isolated := own_network()):
         pytest.skip("network namespaces can't be made")
     done = subprocess.run([*isolated, sys.executable, "-c", SCENE, service], capture_output=True, check=False)
     assert (done.returncode, done.stderr) == (0, b"")
