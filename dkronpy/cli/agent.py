@@ -46,6 +46,7 @@ def _described() -> Parser:
 def run_agent(_context: Context, arguments: Namespace) -> int:
     """Run the node until it is stopped. Returns its exit code."""
     from dkronpy import config
+    from dkronpy.cli.agent_requirements import check_requirements
 
     options: list[str] = arguments.agent_arguments
     hung_up: list[int] = []
@@ -54,6 +55,7 @@ def run_agent(_context: Context, arguments: Namespace) -> int:
     for number in (signal.SIGUSR1, signal.SIGQUIT):
         signal.signal(number, lambda _number, _frame: None)
     loaded = load_config(options)
+    check_requirements(loaded.settings)
 
     from dkronpy import agent
 

@@ -6,12 +6,11 @@ import base64
 import gzip
 import hashlib
 import json
-import lzma
 import os
 import zlib
 from collections import deque
 from collections.abc import Container, Generator, Iterable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 from typing import IO, Any, Final, NamedTuple, cast
 
@@ -82,16 +81,27 @@ def _reading(path: str) -> Generator[IO[bytes]]:
     try:
         with _open(path) as file:
             yield file
-    except (OSError, EOFError, lzma.LZMAError, zlib.error) as error:
+    except (OSError, EOFError, ImportError, zlib.error) as error:
         raise OutputError(f"{path} can't be read: {error}") from error
 
 
-def _open(path: str) -> IO[bytes]:
+def _open(path: str) -> AbstractContextManager[IO[bytes]]:
     if path.endswith(".gz"):
         return cast("IO[bytes]", gzip.open(path))
     if path.endswith(".xz"):
-        return lzma.open(path)
+        return _open_xz(path)
     return open(path, "rb")
+
+
+@contextmanager
+def _open_xz(path: str) -> Generator[IO[bytes]]:
+    import lzma  # some builds of Python lack it, and they must still be able to read other outputs
+
+    try:
+        with lzma.open(path) as file:
+            yield file
+    except lzma.LZMAError as error:
+        raise OSError(str(error)) from error
 
 
 # ---- Turns runs of dsari into executions for `POST /v1/jobs/{job}/executions`, with their whole output.

@@ -119,15 +119,20 @@ MIGRATIONS = (
     ) WITHOUT ROWID;
     """,
     # Groups are no longer counted: retention finds the surplus from the newest end. Age limits differ by job, and for
-    # failed runs. `size` is the size of the output.
+    # failed runs. `size` is the size of the output. `job` is copied, because SQLite can only drop columns from 3.35 on.
     """
     DROP INDEX by_end;
     CREATE INDEX by_age ON execution (job, state, ended);
     ALTER TABLE execution ADD COLUMN size INTEGER NOT NULL DEFAULT 0;
     UPDATE execution SET size = coalesce(json_extract(CAST(record AS TEXT), '$.output_size'), 0);
-    DELETE FROM job WHERE folded < 0;
-    ALTER TABLE job DROP COLUMN ran;
-    ALTER TABLE job DROP COLUMN idle;
+    CREATE TABLE old_job AS SELECT job, folded FROM job WHERE folded >= 0;
+    DROP TABLE job;
+    CREATE TABLE job (
+        job TEXT PRIMARY KEY,
+        folded INTEGER NOT NULL
+    ) WITHOUT ROWID;
+    INSERT INTO job SELECT job, folded FROM old_job;
+    DROP TABLE old_job;
     """,
     # The figures of each job: its counters and digests.
     """

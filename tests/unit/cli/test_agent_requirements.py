@@ -1,0 +1,36 @@
+"""An agent refuses to start on a system that lacks something, and names the fix."""
+
+from __future__ import annotations
+
+import sqlite3
+import sys
+
+import pytest
+
+from dkronpy.cli import agent_requirements
+from dkronpy.cli.agent_requirements import check_requirements
+from dkronpy.cli.context import CommandError
+from dkronpy.config import load
+
+
+def check(*options: str) -> None:
+    check_requirements(load(list(options), {}).settings)
+
+
+def test_a_python_without_ctypes(monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setitem(sys.modules, "ctypes", None)
+    with pytest.raises(CommandError, match=r"has no module ctypes .*built with libffi"):
+        check()
+
+
+def test_a_system_without_all_of_proc(monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setattr(agent_requirements, "_PROC_FILES", ("/proc/missing",))
+    with pytest.raises(CommandError, match="can't read /proc/missing: mount all of /proc"):
+        check()
+
+
+def test_only_a_server_needs_a_recent_sqlite(monkeypatch: pytest.MonkeyPatch):
+    monkeypatch.setattr(sqlite3, "sqlite_version_info", (3, 22, 0))
+    check()
+    with pytest.raises(CommandError, match=r"a server needs SQLite 3\.25 or newer"):
+        check("--server")
