@@ -33,6 +33,7 @@ class Checkup:
         """Return what keeps this node from working."""
         return {
             "runner": [] if self._node.fault is None else [self._node.fault],
+            "runner-died": self._node.deaths.faults(),
             "certificates": self._certificates.faults(),
             **({} if self._server is None else self._server.faults()),
         }
@@ -44,6 +45,7 @@ class Checkup:
             "configuration": self.invalid_settings,
             "disk": self._disk.faults,
             "host-zone": self._zone.faults,
+            "runner-died": self._node.deaths.warnings(),
             **({} if self._server is None else self._server.risks()),
         }
 
@@ -54,7 +56,12 @@ class Checkup:
 
     def warnings(self) -> list[str]:
         """Return the faults to expect soon, in words that anybody may read."""
-        warnings = [*self._certificates.warnings(), *self._disk.faults, *self._zone.faults]
+        warnings = [
+            *self._certificates.warnings(),
+            *self._disk.faults,
+            *self._zone.faults,
+            *self._node.deaths.warnings(),
+        ]
         if self.invalid_settings:
             warnings.append("the new configuration is invalid, the old one stays in use: the log says why")
         return warnings if self._server is None else [*warnings, *self._server.warnings()]

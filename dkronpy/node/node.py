@@ -50,7 +50,9 @@ from dkronpy.model.order import (
 from dkronpy.node.answering import Answering
 from dkronpy.node.execution_report import ExecutionReport, without_tail
 from dkronpy.node.limits import verdict
+from dkronpy.node.recent_deaths import RecentDeaths
 from dkronpy.node.runner_client import RunnerClient
+from dkronpy.runner.deaths import recorded_cause
 from dkronpy.runner.protocol import KNOWN, UNWRITABLE, RunnerError
 from dkronpy.runner.spool import note_line, replace_file
 from dkronpy.tasks import needed
@@ -138,6 +140,7 @@ class Node:
         self._runner_lost = asyncio.Event()
         self._no_runner = ""
         """Why there is no runner at the moment."""
+        self.deaths = RecentDeaths(monotonic)
         self._no_session = ""
         """Why the last session could not begin."""
         self._executors: tuple[Description, ...] = ()
@@ -170,7 +173,13 @@ class Node:
             self._epoch = int(self._epoch_file.read_text()) if self._epoch_file.exists() else 0
         except ValueError:
             raise RunnerError(f"{self._epoch_file} is damaged: delete it") from None
+        if cause := recorded_cause(self._spool_dir):  # it failed while no agent ran
+            self._runner_died(cause)
         await self._connect()
+
+    def _runner_died(self, cause: str) -> None:
+        log.error("the runner died: %s; its log is %s", cause, self._spool_dir / "runner.log")
+        self.deaths.add(cause)
 
     async def _connect(self) -> None:
         self._runner_lost.clear()
@@ -195,6 +204,9 @@ class Node:
                 await self._runner_lost.wait()
                 for task in tasks:
                     task.cancel()
+            if cause := await self._client.cause_of_death():
+                self._runner_died(cause)
+            await self._client.close()
             log.warning("the runner is gone; starting another")
             await self._reconnect()
             # The leader needs a new inventory, which starts a session. Orders of the old one must not start: the leader

@@ -12,14 +12,20 @@ from typing import Final
 
 from dkronpy.model.order import Ended, ExecutionStatus, Grown, Key, Order, Started
 from dkronpy.runner.child import ROOT, module_command
+from dkronpy.runner.deaths import describe_exit, record_cause, recorded_cause
 from dkronpy.runner.protocol import TOLD_TO_END, Connection, RunnerError
 from dkronpy.runner.rights import passed_on
 from dkronpy.runner.shell import inherited
 from dkronpy.runner.slots import Slot
 from dkronpy.runner.spool import output_directory, read_output, spool_name
+from dkronpy.runner.watch import ProcessWatch
 
 _ATTEMPTS: Final = 20
 _RETRY: Final = 0.1  # seconds
+ENDED_WITHIN = 2.0
+"""Seconds from the end of a dead runner's connection to the end of its process."""
+REAPED_WITHIN = 0.25
+"""Seconds to wait for its exit code after that. The next runner waits meanwhile."""
 
 
 class RunnerClient:
@@ -50,6 +56,12 @@ class RunnerClient:
         self._earlier = {runner: {status.key for status in runner.known} for runner in earlier}
         self._on_event = on_event
         self._on_lost = on_lost
+        self._disconnected: Connection | None = None
+        """The runner whose disconnection has caused the call of `on_lost`."""
+        self._watches: dict[Connection, ProcessWatch] = {}
+        for runner in (own, *earlier):
+            with suppress(ProcessLookupError):  # it has just ended, or is in another container
+                self._watches[runner] = ProcessWatch(runner.pid)
         asyncio.get_running_loop().call_soon(self._listen)
 
     @classmethod
@@ -109,21 +121,45 @@ class RunnerClient:
         """
         return read_output(output_directory(self._spool_dir, spool_name(key)), offset, limit)
 
+    async def cause_of_death(self) -> str:
+        """After `on_lost`, find out why the runner died, and leave that for the next one. Returns "" if it has not
+        died: it was told to end, or has only disconnected."""
+        runner = self._disconnected
+        if runner is None or not os.path.exists(runner.slot.socket):  # noqa: ASYNC240
+            return ""
+        if cause := recorded_cause(self._spool_dir):
+            return cause
+        code = None
+        if (watch := self._watches.get(runner)) is not None:
+            ended = asyncio.Event()
+            watch.on_end(ended.set)
+            try:
+                await asyncio.wait_for(ended.wait(), ENDED_WITHIN)
+            except TimeoutError:
+                return ""
+            code = await watch.exit_code(REAPED_WITHIN)
+        if not (cause := recorded_cause(self._spool_dir)):
+            record_cause(self._spool_dir, cause := describe_exit(code))
+        return cause
+
     async def close(self) -> None:
         """Disconnect. The runners and their executions continue."""
         self._on_lost = _ignore
         self._lose()
+        while self._watches:
+            self._watches.popitem()[1].close()
 
     def _listen(self) -> None:
-        self._own.listen(self._on_event, self._lose)
+        self._own.listen(self._on_event, lambda: self._lose(self._own))
         for runner in list(self._earlier):
             runner.listen(self._on_event, lambda runner=runner: self._earlier_gone(runner))
 
     def _earlier_gone(self, runner: Connection) -> None:
         if self._earlier.pop(runner):
-            self._lose()
+            self._lose(runner)
 
-    def _lose(self) -> None:
+    def _lose(self, disconnected: Connection | None = None) -> None:
+        self._disconnected = self._disconnected or disconnected
         on_lost, self._on_lost = self._on_lost, _ignore
         for runner in (self._own, *self._earlier):
             runner.close()
@@ -148,7 +184,8 @@ def _start_runner(spool: Path) -> list[str]:
             check=False,
         )
     if done.returncode:
-        raise RunnerError(done.stderr.decode(errors="replace").strip().rpartition("\n")[2])  # without a traceback
+        last_line = done.stderr.decode(errors="replace").strip().rpartition("\n")[2]  # without a traceback
+        raise RunnerError(last_line or describe_exit(done.returncode))
     return done.stdout.decode().split()
 
 

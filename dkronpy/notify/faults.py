@@ -29,6 +29,7 @@ _REPAIRED: Final = {
     "node-clock": "The clock of {of} agrees with the leader's again",
     "pause": "Scheduling is no longer paused",
     "runner": "{of} can start jobs again",
+    "runner-died": "The runner of {of} has not died again",
     "scheduling": "Jobs start again",
     "server": "The server {of} can reach the store again",
     "standby/link": "The cluster and its standby work together again",

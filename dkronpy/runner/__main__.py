@@ -12,6 +12,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import encodings.idna  # noqa: F401
+import faulthandler
 import logging
 import os
 import sys
@@ -20,9 +21,10 @@ from typing import Final, TextIO
 
 from dkronpy.loops import Separated
 from dkronpy.runner import rights
+from dkronpy.runner.deaths import describe_exception, describe_exit, record_cause, runner_died
 from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.runner import Runner
-from dkronpy.runner.shell import inherited
+from dkronpy.runner.shell import inherited, prove_start
 from dkronpy.runner.spool import Spool
 from dkronpy.runner.takeover import keep_spare, one_at_a_time, take_over
 
@@ -53,7 +55,10 @@ def main() -> int:
     if answer.startswith(_SERVES):
         sys.stdout.write(answer.removeprefix(_SERVES))
         return 0
-    sys.stderr.write(answer or "the runner died while starting\n")
+    if not answer:
+        code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+        answer = f"{runner_died(describe_exit(code))} while starting\n"
+    sys.stderr.write(answer)
     return 1
 
 
@@ -63,27 +68,41 @@ def _run(path: Path, parent: TextIO) -> int:
         os.chdir("/")
         rights.withhold()
         with asyncio.Runner(loop_factory=_RunnerLoop) as loop:
-            loop.run(_serve(path, parent))
-    except (RunnerError, OSError, ValueError) as error:
+            return loop.run(_serve(path, parent))
+    except Exception as error:
         log.critical("the runner failed", exc_info=error)
-        if not parent.closed:
-            parent.write(f"the runner can't serve {path}: {error}\n")
+        if parent.closed:
+            record_cause(path, describe_exception(error))
+        else:
+            parent.write(f"{_why_not_started(path, error)}\n")
             parent.close()
         return 1
-    return 0
 
 
-async def _serve(path: Path, parent: TextIO) -> None:
+def _why_not_started(path: Path, error: Exception) -> str:
+    match error:
+        case RunnerError():
+            return str(error)
+        case OSError() | ValueError():
+            return f"the runner can't serve {path}: {error}"
+        case _:
+            return f"{runner_died(describe_exception(error))} while starting"
+
+
+async def _serve(path: Path, parent: TextIO) -> int:
     _write_log_to(path)
+    environment = inherited(os.environ)
+    prove_start(environment)
     with one_at_a_time(path):
         spool = Spool(path)
         takeover = await take_over(path)
-        runner = Runner(spool, takeover, inherited(os.environ))
+        runner = Runner(spool, takeover, environment)
         await runner.listen()
         keep_spare(path)
     parent.write("\n".join([_SERVES, *(slot.name for slot in (takeover.slot, *takeover.earlier))]))
     parent.close()
     await runner.serve()
+    return 1 if runner.failed else 0
 
 
 def _write_log_to(spool: Path) -> None:
@@ -96,6 +115,7 @@ def _write_log_to(spool: Path) -> None:
     for source, target in ((nothing, 0), (log_file, 1), (log_file, 2)):
         os.dup2(source, target, inheritable=False)
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
+    faulthandler.enable()  # a crash in C code leaves a traceback, too
 
 
 if __name__ == "__main__":

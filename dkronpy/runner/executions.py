@@ -18,6 +18,7 @@ from dkronpy.model.http import HttpConfig
 from dkronpy.model.options import ConfigError
 from dkronpy.model.order import Ended, ExecutionStatus, Grown, Key, Order, Started
 from dkronpy.model.shell import ShellConfig
+from dkronpy.runner.deaths import describe_exception, recorded_cause, runner_died
 from dkronpy.runner.directories import Directories, read_return_data
 from dkronpy.runner.http import HttpClient, Outcome
 from dkronpy.runner.journal import (
@@ -47,7 +48,6 @@ log = logging.getLogger(__name__)
 
 _REMEMBERED: Final = 3600 * 10**9  # ns for which an acknowledged execution can't start again
 _GROWN_EVERY: Final = 0.25  # seconds
-_INTERRUPTED: Final = "the runner died during the request"
 
 
 class Executions:
@@ -78,13 +78,14 @@ class Executions:
         self._grown: set[LocalExecution] = set()
         self._boot = boot_id()
         self._directories = Directories(spool.path.parent)
-        self._supervisor = Supervisor(self, environment, spool.id, self._directories)
+        death = recorded_cause(spool.path, delete=True)
+        self._supervisor = Supervisor(self, environment, spool.id, self._directories, death)
         self._queue = StartQueue(self._start, self._supervisor.reap, self._supervisor.attend)
         self._http = HttpClient()
         for records in takeover.earlier.values():
             theirs = unacknowledged(records, self._memory)
             self._elsewhere |= {name: execution.accepted.key for name, execution in theirs.items()}
-        self._recover(takeover.records)
+        self._recover(takeover.records, death)
 
     @property
     def idle(self) -> bool:
@@ -103,6 +104,13 @@ class Executions:
             )
             for execution in self._executions.values()
         ]
+
+    def without_secrets(self, text: str) -> str:
+        """Return the text with the secrets of all executions masked."""
+        for execution in self._executions.values():
+            if (mask := execution.output.mask) is not None:
+                text = mask.text(text) or text  # a mask that doesn't know its secrets leaves nothing
+        return text
 
     async def start(self, orders: Sequence[Order]) -> list[tuple[Key, str]]:
         """Accept orders durably, and start them soon after. Returns the rejected ones, with the reason."""
@@ -273,6 +281,10 @@ class Executions:
                 hosted, (order, config) = True, as_command(order, config)
         except ConfigError as error:
             config = error
+        except Exception as error:  # otherwise the leader would send this order to one runner after another
+            log.exception("can't read an order", extra={"job": order.job})
+            reason = describe_exception(error, Mask(order.secrets.values()).text)
+            config = ConfigError([("executor_config", f"can't be read: {reason}")])
         secrets = (*order.secrets.values(),)
         shell = isinstance(config, ShellConfig)
         if secrets and shell:
@@ -367,7 +379,7 @@ class Executions:
         for execution in self._executions.values():
             yield from execution.records()
 
-    def _recover(self, records: Iterable[Record]) -> None:
+    def _recover(self, records: Iterable[Record], death: str) -> None:
         left = unacknowledged(records, self._memory)
         self._record(Opened(self._boot, time.time_ns()))
         # Delete output that was acknowledged but not yet deleted when the runner crashed.
@@ -390,7 +402,7 @@ class Executions:
             elif execution.accepted.process:
                 self._supervisor.adopt(execution, same_boot=left[execution.id].boot == self._boot)
             else:
-                self.finished(execution, State.LOST, error=_INTERRUPTED)
+                self.finished(execution, State.LOST, error=f"{runner_died(death)} during the request")
         self._supervisor.attend()
         self.save()
 

@@ -211,7 +211,8 @@ class RunnerError(RuntimeError):
 class Connection:
     """A connection, made by `open`. Calls raise ConnectionError once the runner is gone."""
 
-    def __init__(self) -> None:
+    def __init__(self, slot: Slot) -> None:
+        self.slot = slot
         self.spool = ""
         """The spool's id."""
         self.pid = 0
@@ -231,11 +232,11 @@ class Connection:
     async def open(cls, slot: Slot) -> Connection:
         """Connect to the runner that holds this slot. Raises: OSError if it doesn't answer; RunnerError if it rejects
         the connection."""
-        made = cls()
+        made = cls(slot)
         with slot.socket_address() as address:
             transport, _ = await made._loop.create_unix_connection(lambda: made._channel, address)
         made.pid = _process_behind(transport)
-        await made._greet(slot)
+        await made._greet()
         return made
 
     def listen(self, on_event: Callable[[Started | Grown | Ended], None], on_lost: Callable[[], None]) -> None:
@@ -264,13 +265,13 @@ class Connection:
         self._on_lost = _ignore
         self._channel.close()
 
-    async def _greet(self, slot: Slot) -> None:
+    async def _greet(self) -> None:
         self._channel.send(Hello(VERSIONS))
         try:
             greeting = await asyncio.wait_for(self._greeting, _GREETING_TIMEOUT)
         except TimeoutError:
             self._channel.abort()
-            raise RunnerError(f"the runner of {slot.path} doesn't answer") from None
+            raise RunnerError(f"the runner of {self.slot.path} doesn't answer") from None
         if isinstance(greeting, Incompatible):
             raise RunnerError(greeting.reason)
         self.spool, self.known = greeting.spool, tuple(greeting.executions)

@@ -13,6 +13,7 @@ from typing import Any, Final
 import msgspec
 
 from dkronpy.model.order import Ended, ExecutionStatus, Grown, Started
+from dkronpy.runner.deaths import describe_exception, record_cause
 from dkronpy.runner.executions import Executions
 from dkronpy.runner.protocol import (
     TOLD_TO_END,
@@ -58,6 +59,8 @@ class Runner:
         self._slot = takeover.slot
         self._listener: asyncio.Server | None = None
         self._ending = False
+        self.failed = False
+        """Whether the runner ends because of an unexpected exception."""
         self._done = asyncio.Event()
         self._timer = self._loop.call_later(_FIRST_AGENT_WITHIN, self._consider_end)
         self._loop.set_exception_handler(self._on_failure)
@@ -81,7 +84,8 @@ class Runner:
     async def serve(self) -> None:
         """Serve until the runner may end."""
         await self._done.wait()
-        self._slot.socket.unlink(missing_ok=True)
+        if not self.failed:  # a socket that is left behind shows the agent that the runner has died
+            self._slot.socket.unlink(missing_ok=True)
         if self._listener is not None:
             self._listener.close()
         self._flush()
@@ -143,8 +147,10 @@ class Runner:
         """End the runner. An unexpected exception may have left an execution in an inconsistent state, and the next
         runner restores it from the journal."""
         loop.default_exception_handler(context)
-        if "handle" in context:
+        if "handle" in context and not self.failed:
+            self.failed = True
             self._done.set()
+            record_cause(self._spool.path, describe_exception(context["exception"], self._executions.without_secrets))
 
     def _on_closed(self, agent: MessageSocket) -> None:
         if agent in self._agents:

@@ -23,9 +23,11 @@ from dkronpy.model.times import epoch_text
 from dkronpy.runner import command, process
 from dkronpy.runner.child import ROOT, module_command
 from dkronpy.runner.command import NotStartedError
+from dkronpy.runner.deaths import describe_exception
 from dkronpy.runner.directories import Directories
 from dkronpy.runner.libc import memory_file
 from dkronpy.runner.mounts import Mounts, leads_to
+from dkronpy.runner.protocol import RunnerError
 from dkronpy.runner.secret_values import KEY
 from dkronpy.runner.spool import SpoolOutput
 from dkronpy.runner.users import Login
@@ -243,6 +245,36 @@ def _may_hang(start: _Start, drives: Set[str]) -> bool:
                     line = _INTERPRETER.match(file.read(256))
                 return line is not None and leads_to(drives, os.path.join(cwd, os.fsdecode(line[1])))
     return False
+
+
+# ---- The proof that this node can start jobs.
+
+_ECHO: Final = (sys.executable, "-S", "-c", "import posix; posix.write(1, posix.read(0, 100))")
+"""Copies its input to its output. Python is the only program that every node has."""
+_PROOF: Final = b"started"
+
+
+def prove_start(base: Mapping[str, str]) -> None:
+    """Start a process in the way of a job with a payload, and wait for its output. Raises RunnerError."""
+    try:
+        child = _directly(_Start(_ECHO, dict(base), "", "", _PROOF, None))
+        with open(child.pipe, "rb") as pipe:
+            os.set_blocking(child.pipe, True)
+            output = pipe.read()
+        with suppress(ChildProcessError):  # SIGCHLD is inherited as ignored
+            os.waitpid(child.main.pid, 0)
+    except Exception as error:
+        reason = str(error) if isinstance(error, NotStartedError) else describe_exception(error)
+        raise _cannot_start(reason) from error
+    if _PROOF not in output:  # the loader may add warnings
+        raise _cannot_start(f"its output was {output[-200:]!r}")
+
+
+def _cannot_start(reason: str) -> RunnerError:
+    return RunnerError(
+        f"a test process did not run ({reason}), so no job would: check the agent's limits and its seccomp profile, "
+        "and that the C library is glibc 2.27, musl 1.2 or newer"
+    )
 
 
 # ---- Executors that have a process of their own: how the runner starts it.

@@ -52,6 +52,7 @@ def sync_directory(path: Path) -> None:
 #     id           a random id. A new disk gets a new one, and orders for another spool don't count here
 #     starting     locked while a runner starts
 #     runner.log   the runners' log
+#     runner.died  why the last runner died, until the next one has started
 #     out/<execution>/<offset>   an execution's output, starting at this byte
 #
 # Each runner also has a slot, see `dkronpy.runner.slots`.
@@ -269,7 +270,7 @@ class SpoolOutput:
         except BlockingIOError:
             return 0  # another process has read the bytes
         except OSError as error:
-            if error.errno in _NO_SPLICE and self._fd >= 0:
+            if error.errno in _NO_SPLICE:
                 self._can_splice = False
                 return 0
             if self._make_room(error):

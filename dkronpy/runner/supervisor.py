@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import fcntl
+import logging
 import os
 import signal
 import time
@@ -19,6 +20,7 @@ from dkronpy.model.shell import ShellConfig
 from dkronpy.model.units import SECOND, format_duration
 from dkronpy.runner import process
 from dkronpy.runner.command import NotStartedError
+from dkronpy.runner.deaths import describe_exception, runner_died, signal_name
 from dkronpy.runner.directories import Directories
 from dkronpy.runner.journal import Exited, Spawned, Stopping
 from dkronpy.runner.local_execution import LocalExecution
@@ -27,6 +29,8 @@ from dkronpy.runner.secret_values import KEY, unlocked
 from dkronpy.runner.shell import Launcher
 from dkronpy.runner.users import Login
 from dkronpy.runner.watch import ProcessWatch
+
+log = logging.getLogger(__name__)
 
 _CHECK_EVERY: Final = 0.1  # seconds between checks for remaining processes of an execution that is being stopped
 _KILLED_WITHIN: Final = 10**9  # ns to wait until killed processes have ended
@@ -46,7 +50,6 @@ _UNMASKED: Final = (
     "further output is left out: the runner died, and the next one can't mask the job's secrets, because the job has "
     "removed DKRON_RUN_KEY from its environment"
 )
-_GONE: Final = "the runner died, so it is unknown how the process ended"
 _FAULTS_OF_NODES: Final = frozenset(
     {errno.EAGAIN, errno.ENOMEM, errno.EMFILE, errno.ENFILE, errno.ENOSPC, errno.EDQUOT, errno.EROFS, errno.EIO}
 )
@@ -92,9 +95,11 @@ class Supervisor:
     """
 
     def __init__(
-        self, listener: Listener, environment: Mapping[str, str], spool: str, directories: Directories
+        self, listener: Listener, environment: Mapping[str, str], spool: str, directories: Directories, death: str = ""
     ) -> None:
-        """Every process inherits `environment`. `spool` is the spool's id."""
+        """Every process inherits `environment`. `spool` is the spool's id. `death` says why the previous runner died,
+        if that is known."""
+        self._gone = f"{runner_died(death)}, so it is unknown how the process ended"
         self._listener = listener
         self._launcher = Launcher(environment, directories)
         self._spool = spool
@@ -127,6 +132,12 @@ class Supervisor:
             unable = isinstance(error.__cause__, OSError) and error.__cause__.errno in _FAULTS_OF_NODES
             self._listener.finished(execution, State.FAILED, error.exit_code, str(error), unable=unable)
             return
+        except Exception as error:
+            log.exception("can't start a command", extra={"job": execution.key[0]})
+            mask = execution.output.mask
+            reason = describe_exception(error, None if mask is None else mask.text)
+            self._listener.finished(execution, State.FAILED, None, f"can't start the command: {reason}")
+            return
         pid = child.main.pid
         self._children[pid] = execution
         execution.pipe = child.pipe
@@ -143,7 +154,7 @@ class Supervisor:
                 spawned = self._spawned(execution, execution.accepted.at, main, inode)
                 self._listener.started(execution, spawned)
         if spawned is None or spawned.main is None or not same_boot:
-            self._listener.finished(execution, State.LOST, None, _GONE)
+            self._listener.finished(execution, State.LOST, None, self._gone)
             return
         members = process.family(process.processes(), spawned.main, self._mark(execution))
         execution.pipe = process.reopen_pipe(members, spawned.pipe)
@@ -387,7 +398,7 @@ class Supervisor:
         if execution.stopping is not None:
             self._listener.finished(execution, execution.stopping.state, exit_code, execution.stopping.error)
         elif code is None:
-            self._listener.finished(execution, State.LOST, None, _GONE)
+            self._listener.finished(execution, State.LOST, None, self._gone)
         elif code < 0:
             error = f"ended by signal {-code} ({signal_name(-code)})"
             self._listener.finished(execution, State.FAILED, exit_code, error)
@@ -433,11 +444,3 @@ class Supervisor:
                 error = f"used {used >> 10} KiB of memory, more than its mem_limit of {limit >> 10} KiB"
                 self.stop(execution, State.KILLED, error, 0)
         self._check_memory_later()
-
-
-def signal_name(number: int) -> str:
-    """Return `SIGKILL` for 9. Real-time signals have no names."""
-    try:
-        return signal.Signals(number).name
-    except ValueError:
-        return "real-time"

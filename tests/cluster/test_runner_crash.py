@@ -65,6 +65,12 @@ def test_output_is_kept_if_the_shell_is_killed_with_the_runner(agent: Agent, wit
     assert execution["state"] in {"failed", "lost"}
     assert agent.output(execution) in {b"begun\n" + why(execution), why(execution)}
     assert len(witness.lines()) == 1
+    (warning,) = (text for text in agent.get("/health")["warnings"] if text.startswith("the runner has died: "))
+    cause = warning.removeprefix("the runner has died: ")
+    # Only new kernels tell the signal, and only once the process is reaped.
+    assert cause in {"it was ended by signal 9, SIGKILL", "it left no message, so it was probably killed"}
+    assert f"the runner died: {cause}" in agent.logged()
+    assert execution["state"] == "failed" or f"the runner died ({cause})" in execution["error"]
 
 
 def test_jobs_continue_while_runners_are_killed(agent: Agent, witness: Witness) -> None:

@@ -82,6 +82,12 @@ KINDS: Final = {
         "Check the machine's memory, its limit of processes, and the data directory",
         causes=("disk",),
     ),
+    "runner-died": FaultKind(
+        "The runner of {node} has died",
+        "The runners of several nodes have died",
+        "Its runs may be lost. Read spool/runner.log in the node's data directory, and check the machine's memory",
+        causes=("runner",),
+    ),
     "starts": FaultKind(
         "The node {node} can't start runs",
         "Several nodes can't start runs",

@@ -42,6 +42,8 @@ class Agent:
 
     async def connect(self) -> RunnerClient:
         """Connect with a new runner, as after a restart or when the runner is gone."""
+        if self.lost.is_set():
+            await self.runner.close()
         self.lost.clear()
         self.client = await RunnerClient.connect(self.spool, self._hear, self.lost.set)
         for run in self.client.known:

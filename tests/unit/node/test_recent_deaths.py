@@ -1,0 +1,20 @@
+"""When the deaths of runners are a warning, and when a fault."""
+
+from __future__ import annotations
+
+from dkronpy.model.units import SECOND
+from dkronpy.node.recent_deaths import RecentDeaths
+
+
+def test_three_deaths_within_ten_minutes_are_a_fault_and_fewer_a_warning():
+    minute = 0
+    deaths = RecentDeaths(lambda: minute * 60 * SECOND)
+    seen = {}
+    for minute in range(16):
+        if minute in (1, 3, 5):
+            deaths.add(f"cause {minute}")
+        seen[minute] = deaths.warnings(), deaths.faults()
+    assert seen[0] == seen[15] == ([], [])
+    assert seen[4] == (["the runner has died: cause 3"], [])
+    assert seen[5] == seen[10] == ([], ["the runner keeps dying: cause 5"])
+    assert seen[11] == seen[14] == (["the runner has died: cause 5"], [])
