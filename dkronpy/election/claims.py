@@ -137,10 +137,9 @@ async def claim(
         raise Emptied(EMPTY)
     before = 0 if entry is None else keys.epoch.decode(entry.value).epoch
     epoch = Epoch(max(before, seen) + 1, node, now())
-    revision = await store.commit(
-        [Guard(keys.epoch(), 0 if entry is None else entry.revision), *guards], [Put(keys.epoch(), encode(epoch))]
-    )
-    return Versioned(epoch, revision)
+    if all(guard.key != keys.epoch() for guard in guards):  # the caller may insist on the epoch that it has seen
+        guards = [Guard(keys.epoch(), 0 if entry is None else entry.revision), *guards]
+    return Versioned(epoch, await store.commit(guards, [Put(keys.epoch(), encode(epoch))]))
 
 
 async def outbid(

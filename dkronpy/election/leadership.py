@@ -20,6 +20,7 @@ from typing import Protocol
 
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Change, Mirror, Versioned
+from dkronpy.catalog.writing import guard
 from dkronpy.election.claims import (
     FRESH,
     LONGEST_FRESH,
@@ -160,13 +161,11 @@ class Leadership:
     def _other_leader(self, raft: Raft, now: float) -> str | None:
         """Return the leader if it is another server and is healthy. This server then does not claim, even if elected: a
         few late messages are enough to get it elected. A leader that can't continue hands over by itself."""
-        stored, lease = self._mirror.epoch, self._lease
+        stored = self._mirror.epoch
         if stored is None:
             return None
-        if lease is None:  # a server that has just started can't have seen a renewal
-            renews = now - self._began < FRESH
-        else:
-            renews = not lease.released and lease.epoch == stored.value.epoch and self._claims.fresh(now, FRESH)
+        starting = self._lease is None and now - self._began < FRESH  # it can't have seen a renewal yet
+        renews = starting or self._claims.fresh(now, FRESH)  # a new leader's claim counts as its first renewal
         leader = stored.value.node
         gives_way = raft.given_by == leader and self._claims.permits(raft.term)
         return leader if renews and raft.hears(leader) and not gives_way else None
@@ -224,6 +223,8 @@ class Leadership:
         """Claim the lead. Return the epoch, or None if that fails."""
         begun, won = time.monotonic(), self._won()
         permitted = self._election is None or self._claims.permits(won)
+        if not permitted and not self._claims.due(begun, won):  # a renewal has arrived since this task was woken
+            return None
         self._claims.claimed(begun, won)
         try:
             guards = () if permitted else await self._expired_lease()
@@ -242,14 +243,16 @@ class Leadership:
         return epoch
 
     async def _expired_lease(self) -> Sequence[Guard] | None:
-        """Return the guard of a claim that an expired lease permits. Return None if the lease was renewed after all:
-        this server was suspended and has yet to read the changes since. Raises the store's errors."""
+        """Return the guards of a claim that an expired lease permits: nobody has renewed it or claimed the lead since.
+        Return None if it was renewed after all, and this server has yet to read that change, for example because it was
+        suspended. Raises the store's errors."""
+        expired, epoch = self._lease, self._mirror.epoch  # the watch may replace both during the read
         entry = await self._store.get(self._keys.lease())
         lease = None if entry is None else self._keys.lease.decode(entry.value)
-        if lease != self._lease:
+        if lease != expired:
             self._lease = lease
             return None
-        return (Guard(self._keys.lease(), 0 if entry is None else entry.revision),)
+        return Guard(self._keys.lease(), 0 if entry is None else entry.revision), guard(self._keys.epoch(), epoch)
 
     # ---- lead, step down
 

@@ -7,6 +7,9 @@ import random
 
 import pytest
 
+from dkronpy.election.claims import LEASE
+from dkronpy.store.contract import renews
+from tests.support.memory_store import Fault
 from tests.support.virtual_time import run
 from tests.unit.election.servers import Server, Servers, now, on_virtual_time
 
@@ -92,6 +95,67 @@ def test_a_slow_store_does_not_change_the_leader(commit: float, least: float) ->
         leads = [await asyncio.sleep(0.1, leader.leads) for _ in range(300)]
         assert len(servers.terms) == 2
         assert sum(leads) >= least * len(leads)
+        await servers.close()
+
+    run(main())
+
+
+def wake_up(server: Server, first_read: float) -> None:
+    """Let a server find that it has seen no renewal for a whole lease, as after a pause. Its next read of the store
+    takes `first_read` seconds."""
+    server.leadership._claims._waiting_since -= 2 * LEASE
+    latencies, usual = iter([first_read]), server.store.latency()
+    server.store.latency = lambda: next(latencies, usual)
+
+
+def refuse_renewals(server: Server) -> None:
+    server.store.fault = lambda _, operations: Fault.UNAVAILABLE if renews(operations) else None
+
+
+def test_a_server_that_wakes_up_and_then_sees_a_renewal_does_not_claim() -> None:
+    async def main() -> None:
+        servers = Servers("s1", "s2", "s3")
+        leader = await servers.wait_for_leader()
+        await asyncio.sleep(3)
+        wake_up(next(server for server in servers.servers.values() if server is not leader), first_read=1.5)
+        await asyncio.sleep(3)
+        assert len(servers.terms) == 1
+        await servers.close()
+
+    run(main())
+
+
+def test_an_expired_lease_permits_only_the_first_claim() -> None:
+    async def main() -> None:
+        servers = Servers("s1", "s2", "s3")
+        leader = await servers.wait_for_leader()
+        await asyncio.sleep(3)
+        quick, slow = (server for server in servers.servers.values() if server is not leader)
+        servers.unheard.update(servers.servers)
+        await leader.kill()
+        refuse_renewals(quick)
+        wake_up(quick, first_read=0.1)
+        wake_up(slow, first_read=1.5)
+        await asyncio.sleep(2.5)
+        assert [name for _, name, _ in servers.terms] == [leader.name, quick.name]
+        await servers.close()
+
+    run(main())
+
+
+def test_late_messages_do_not_depose_a_leader_before_its_first_renewal() -> None:
+    async def main() -> None:
+        servers = Servers("s1", "s2", "s3")
+        first = await servers.wait_for_leader()
+        await asyncio.sleep(5)
+        await first.kill()
+        others = [server for server in servers.servers.values() if server is not first]
+        for server in others:
+            refuse_renewals(server)
+        second = await servers.wait_for_leader()
+        late_heartbeats(next(server for server in others if server is not second))
+        await asyncio.sleep(2)
+        assert len(servers.terms) == 2
         await servers.close()
 
     run(main())
