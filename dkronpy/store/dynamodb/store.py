@@ -104,6 +104,9 @@ def _check_whether_set_back(read: int, newest: int) -> None:
 # revision, and adds the changes to a log that watches read. Because of the head, transactions take effect one after
 # another. Waiting commits of one process share the next transaction.
 
+_READS: Final = 8
+"""How many keys one call reads at the same time."""
+
 
 class DynamoDbStore(Store):
     """Connects to the table that `machines` names: exactly one `REGION/TABLE` or `https://HOST:PORT/TABLE`. Creates the
@@ -140,6 +143,14 @@ class DynamoDbStore(Store):
 
     async def get(self, key: str) -> Entry | None:
         return await self._require_open().table.get(key)
+
+    async def get_all(self, keys: Sequence[str]) -> Sequence[Entry | None]:
+        """Read a few keys at a time. A hundred reads at once would spend their time limit waiting for each other, and
+        the watch and the renewal of the lease would wait behind them."""
+        entries: list[Entry | None] = []
+        for start in range(0, len(keys), _READS):
+            entries += await super().get_all(keys[start : start + _READS])
+        return entries
 
     async def list(self, prefix: str, *, after: str = "", limit: int = 1000) -> Page:
         """DynamoDB reads a page item by item while others write. Later commits are read from the log and applied, so
