@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from dkronpy.replication import rules
 from dkronpy.replication.etcd.detour import Detour
+from dkronpy.replication.etcd.process import REMOVED
 from dkronpy.replication.files import ReplicationError, Stage
 from dkronpy.replication.roster import Roster
 from dkronpy.replication.situation import HURRY, TICK, Situation
@@ -134,6 +135,8 @@ class Seatholder:
     async def _without_majority(self) -> str | None:
         """Find out why, and mend what can be mended. Return why this server has to join anew, if it has to."""
         here = self._here
+        if self._joining and REMOVED in self._down:  # it was too slow to answer when another server asked for a seat
+            return "this server's seat was taken back before it had joined"
         if self._joining and self._crashes >= TRIES:
             raise ReplicationError(f"this server can't join: {self._down}; check that each server's etcd-port is open")
         if not (self._joining or here.directory.has_etcd_data()):

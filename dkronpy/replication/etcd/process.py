@@ -27,6 +27,8 @@ LOG_BYTES: Final = 5 << 20
 """The size at which the log starts anew."""
 _LITTLE_ROOM: Final = 128 << 20
 """etcd reserves two files of 64 MB for its log."""
+REMOVED: Final = "permanently removed"
+"""What etcd says when it ends because its seat is gone."""
 _MARK: Final = "DKRON_OWN_ETCD"
 """A variable that only these processes have."""
 _INSTALL: Final = (
@@ -185,7 +187,7 @@ def _complaint(line: str) -> str:
     """Return the message of a line of the log, if it could be the reason for the end."""
     try:
         entry = json.loads(line)
-        serious = entry["level"] in ("fatal", "panic") or "permanently removed" in line
+        serious = entry["level"] in ("fatal", "panic") or REMOVED in line
         return ": ".join(filter(None, (entry["msg"], entry.get("error")))) if serious else ""
     except (ValueError, KeyError, TypeError):
         return line[:300] if line.startswith(("panic:", "fatal error:")) else ""

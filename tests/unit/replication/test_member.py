@@ -1,0 +1,48 @@
+"""What a joining server does when its etcd ends."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+import pytest
+
+from dkronpy.replication import member
+from dkronpy.replication.files import Membership, ReplicationError, Stage
+from dkronpy.replication.rules import Standing
+
+
+def joining(complaint: str) -> member.Seatholder:
+    """Return a server whose etcd keeps ending with this complaint, and to which no other server answers."""
+
+    async def nothing(*_, **__) -> None:
+        pass
+
+    process = SimpleNamespace(
+        running=False, has_crashed=lambda: True, why_ended=lambda: complaint, trim_log=lambda: None
+    )
+    here = SimpleNamespace(
+        settings=SimpleNamespace(etcd_quota=1 << 30),
+        membership=Membership(Stage.MEMBER),
+        me=Standing("s3", Stage.MEMBER),
+        directory=SimpleNamespace(has_etcd_data=lambda: False),
+        etcd=SimpleNamespace(process=process, program=nothing, start=nothing, renew_certificate=lambda _: None),
+        survey=SimpleNamespace(others=[]),
+        fellows=[],
+        members=[],
+        quorum=False,
+        roll_call=nothing,
+        pause=nothing,
+        report=lambda _: None,
+        warn=lambda *_: None,
+    )
+    return member.Seatholder(here, None, lambda _: None, lambda: None)
+
+
+async def test_asks_again_if_its_seat_was_taken_back() -> None:
+    server = joining("server error: the member has been permanently removed from the cluster")
+    assert "seat was taken back" in await server.run()
+
+
+async def test_gives_up_if_its_etcd_keeps_ending_for_another_reason() -> None:
+    with pytest.RaisesGroup(pytest.RaisesExc(ReplicationError, match="can't join: etcd has ended: panic")):
+        await joining("panic").run()
