@@ -236,6 +236,7 @@ class Server:
         assert self.replication is not None, "only an embedded store moves"
         self._store.max_parts = self.replication.here.store.max_parts
         self._own_key = store_key(self._settings().data_dir, create=False)  # a server that joins gets the others'
+        self.mirror.retry_now()  # until it has loaded the new store, the API answers from the old one
         self.candidacy.restart()
 
     def _sealing_keys(self) -> Sequence[bytes]:

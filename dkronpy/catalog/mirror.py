@@ -6,6 +6,7 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Final, Generic, TypeVar
 
 import msgspec
@@ -153,6 +154,7 @@ class Mirror:
         self.rollback: rollback.Rollback | None = None
         """What the store lost when it was restored to an older state, until a leader has written it back."""
         self._emptied = False
+        self._retry = asyncio.Event()
         self.last_change = 0
         """When (ns) the store was last read or reported a change. While a server leads, its lease changes each
         second."""
@@ -262,10 +264,15 @@ class Mirror:
         self._waiters.append((revision, future))
         await future
 
+    def retry_now(self) -> None:
+        """If the store could not be read, try again without the usual delay."""
+        self._retry.set()
+
     async def run(self) -> None:
         """Load everything, then follow the watch. Load again when the watch can't be resumed."""
         delay, epoch = 0.1, self.keys.epoch()
         while True:
+            self._retry.clear()
             try:
                 await self._load()
                 delay = 0.1
@@ -278,7 +285,9 @@ class Mirror:
             except Unavailable as error:
                 self.healthy = False
                 log.debug("the store can't be watched: %s; trying again in %.1f s", error, delay)
-                await asyncio.sleep(delay)
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(delay):
+                        await self._retry.wait()
                 delay = min(delay * 2, 5.0)
             finally:
                 self.healthy = False

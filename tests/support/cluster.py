@@ -158,6 +158,13 @@ class ClusterNode:
         except OSError:
             return {}
 
+    def is_current(self) -> bool:
+        """Whether the node answers from the store as it is now, and not from an older copy."""
+        try:
+            return "X-Stale-Since" not in self._ask("GET", "/v1/store", timeout=5)[1]
+        except OSError:
+            return False
+
     def problems(self) -> str:
         """Return the issues and warnings of /health; nothing if the node doesn't answer."""
         try:
@@ -261,12 +268,14 @@ class Cluster:
             self.wait_for_store()
 
     def wait_for_store(self, servers: Sequence[ClusterNode] = ()) -> None:
-        """Wait until these servers, by default all, are the members of their own store, and each sees all at work."""
+        """Wait until these servers, by default all, are the members of their own store, each sees all at work, and each
+        has read the store. A server that has joined anew shows its former records until then."""
         servers = servers or self.servers
 
         def whole(server: ClusterNode) -> bool:
             members = server.store_members()
-            return members.keys() == {s.name for s in servers} and {*members.values()} <= {"leader", "follower"}
+            working = {*members.values()} <= {"leader", "follower"}
+            return members.keys() == {s.name for s in servers} and working and server.is_current()
 
         until(lambda: all(map(whole, servers)), 120, "all servers are members of the store")
 

@@ -1,4 +1,4 @@
-"""The mirror of a store that contains foreign keys or many jobs."""
+"""The mirror of a store that contains foreign keys or many jobs, or that was away."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from dkronpy.catalog.mirror import ForeignValue, Mirror
 from dkronpy.model.job import Job
 from dkronpy.store.contract import Put
 from tests.support.memory_store import MemoryData, MemoryStore
+from tests.support.virtual_time import run
 
 
 @pytest.mark.parametrize("key", ["jobs/a", "leader"])
@@ -43,3 +44,23 @@ async def test_the_first_load_does_not_block_other_tasks(monkeypatch: pytest.Mon
     loading.cancel()
     await asyncio.gather(loading, return_exceptions=True)
     await store.close()
+
+
+def test_a_store_that_is_known_to_be_back_is_loaded_at_once() -> None:
+    async def main() -> None:
+        store = MemoryStore()
+        await store.open()
+        await store.commit([], [Put("dkron/jobs/obsolete", encode(Job("obsolete", 1)))])
+        mirror = Mirror(store, Keys("dkron"))
+        following = asyncio.create_task(mirror.run())
+        await mirror.loaded.wait()
+        store.cut()
+        await asyncio.sleep(7)  # the next attempt is seconds away
+        store.data = MemoryData()
+        store.connect()
+        mirror.retry_now()
+        await asyncio.sleep(0.01)
+        assert (mirror.fault, mirror.jobs) == (None, {})
+        following.cancel()
+
+    run(main())
