@@ -233,5 +233,11 @@ def fragmented(etcd: EtcdState, quota: int) -> bool:
     return free > min(quota // 8, _MOST_FREE) and (free > etcd.in_use or near_quota(etcd, quota))
 
 
+def others_defragment_first(etcd: EtcdState, others: Sequence[Standing], quota: int) -> bool:
+    """Whether etcd's leader has to wait for a member that is fragmented, or has yet to notice that etcd is full."""
+    states = [other.etcd for other in others if other.etcd is not None and other.quorum]
+    return any(fragmented(state, quota) or (etcd.full and not state.full) for state in states)
+
+
 def near_quota(etcd: EtcdState, quota: int) -> bool:
     return etcd.size > quota * 3 // 4

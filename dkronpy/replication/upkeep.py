@@ -87,6 +87,8 @@ class EtcdUpkeep:
             return
         if state.leads:
             await asyncio.sleep(2 * TICK)  # the others ask for their turns meanwhile
+            if rules.others_defragment_first(state, here.fellows, self._quota):
+                return
         async with here.turn():
             await here.etcd.client.defragment()
             here.state = after = await here.etcd.client.state()

@@ -6,7 +6,7 @@ import sys
 
 from dkronpy.cli.main import main
 from dkronpy.config import Settings
-from dkronpy.replication import rules
+from dkronpy.replication import rules, upkeep
 from dkronpy.replication.history import log
 from dkronpy.replication.situation import Situation
 
@@ -18,5 +18,7 @@ if __name__ == "__main__":
 
     Situation.__init__ = cramped
     log.LONGEST = 4 << 20  # as with the least quota that is allowed, the history's log alone can't fill it
-    rules.crowded = lambda etcd, quota: etcd.full  # it fills up however slowly the test writes
+    # Nothing is freed before etcd is full, so all members fill up together, however slowly the test writes.
+    upkeep.KEPT = float("inf")
+    rules.crowded = lambda etcd, quota: etcd.full
     sys.exit(main())

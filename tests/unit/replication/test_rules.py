@@ -132,3 +132,13 @@ def test_etcd_moves_up_by_one_minor_version(program, fits):
 )  # fmt: skip
 def test_when_to_defragment(size, in_use, full, due):
     assert rules.fragmented(EtcdState("3.4.23", 1, size * MB, in_use * MB, full=full), 4096 * MB) is due
+
+
+@pytest.mark.parametrize(
+    ("size", "full", "quorum", "waits"),
+    [(4096, True, True, True), (10, False, True, True), (10, True, True, False), (4096, True, False, False)],
+)
+def test_the_leader_of_a_full_etcd_defragments_after_the_working_members(size, full, quorum, waits):
+    leader = EtcdState("3.4.23", 1, 4096 * MB, 4096 * MB, quorum=True, leads=True, full=True)
+    other = member("s2", EtcdState("3.4.23", 1, size * MB, size * MB, quorum=quorum, full=full))
+    assert rules.others_defragment_first(leader, [other], 4096 * MB) is waits
