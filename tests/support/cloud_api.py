@@ -57,6 +57,7 @@ def cloud_api(tls: ssl.SSLContext | None = None) -> Generator[CloudApi]:
         try:
             yield api
         finally:
+            thread.close_servers()
             thread.run(runner.cleanup())
 
 

@@ -141,6 +141,7 @@ def in_front_of(moto: Moto) -> Generator[Front]:
         try:
             yield front
         finally:
+            thread.close_servers()
             thread.run(runner.cleanup())
 
 

@@ -56,13 +56,7 @@ def fluentd() -> Generator[Fluentd]:
     """Run a receiver on a free port."""
     found = Fluentd()
 
-    async def stop(server: asyncio.Server) -> None:
-        server.close()
-
     with loop_thread() as thread:
         server = thread.run(asyncio.start_server(found.serve, HOST, 0))
         found.port = server.sockets[0].getsockname()[1]
-        try:
-            yield found
-        finally:
-            thread.run(stop(server))
+        yield found

@@ -127,13 +127,7 @@ def mail_server(
     async def listen() -> asyncio.Server:
         return await asyncio.get_running_loop().create_server(connected, HOST, port, ssl=tls)
 
-    async def stop(server: asyncio.Server) -> None:
-        server.close()
-
     with loop_thread() as thread:
         server = thread.run(listen())
         mail.port = server.sockets[0].getsockname()[1]
-        try:
-            yield mail
-        finally:
-            thread.run(stop(server))
+        yield mail

@@ -78,4 +78,5 @@ def receiver(port: int = 0) -> Generator[Receiver]:
             yield found
         finally:
             found.hanging = False
+            thread.close_servers()
             thread.run(runner.cleanup())
