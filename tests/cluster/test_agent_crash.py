@@ -18,7 +18,7 @@ from dkronpy.model.times import parse_rfc3339
 from tests.conftest import FULL
 from tests.support.machine import measured
 from tests.support.processes import Agent, Sent, Witness
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 CLIENTS = 16
 ROUNDS = 20 if FULL else 3
@@ -78,7 +78,7 @@ def test_jobs_answered_with_201_survive_kill_9(make_agent: Callable[..., Agent],
         for name in last:
             seen = before[name]
             until(lambda name=name, seen=seen: Counter(witness.lines())[name] > seen, 60, f"{name} runs")
-        until(lambda: asked <= set(witness.lines()), 60, "every run that was requested with its job has started")
+        assert_soon(lambda: asked <= set(witness.lines()), 60, "every run that was requested with its job has started")
         agent.kill()
     manual = Counter(witness.lines())
     assert all(manual[name] <= 2 for name in asked)

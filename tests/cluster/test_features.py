@@ -14,7 +14,7 @@ import pytest
 
 from dkronpy.model.times import parse_rfc3339, rfc3339
 from tests.support.processes import Agent, Witness, fire_second
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 KEY = "pBcTlrqlDmLAr1bkGrZVmQW7RvFtDvVhnFmpAZbTtv0="
 TOKEN = "a-token-that-no-run-may-see"
@@ -230,7 +230,7 @@ def test_a_dependent_job_runs_once_per_success_of_its_parent(node: Agent, witnes
     assert node.get("/v1/jobs/parent")["dependent_jobs"] == ["child"]
     for env in ({}, {"FAIL": "yes"}, {}):
         node.ended("parent", node.run("parent", env=env))
-    until(lambda: len(witness.lines()) == 2, 60, "the child runs twice")
+    assert_soon(lambda: len(witness.lines()) == 2, 60, "the child runs twice")
     until(lambda: node.get("/v1/busy") == [], 60, "nothing runs")
     children = node.executions("child")
     assert [execution["id"] for execution in children] == witness.lines()

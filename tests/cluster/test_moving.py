@@ -16,7 +16,7 @@ from dkronpy.model.times import parse_rfc3339
 from tests.support import forked
 from tests.support.fake_api import Answer, Request, serving
 from tests.support.processes import HOST, SECOND, Agent, Witness
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 TICKS = ("tick", "tock")
 
@@ -103,7 +103,7 @@ def test_each_fire_runs_once_although_the_leader_dies_in_both_switches(
         fires = {fire for fire, _ in ledger(job)}
         return len(fires) == max(fires) - min(fires) + 1
 
-    until(lambda: all(map(complete, TICKS)) and sides("after") == sides("tick"), 120, "no fire is missed")
+    assert_soon(lambda: all(map(complete, TICKS)) and sides("after") == sides("tick"), 120, "no fire is missed")
     for name in TICKS:
         assert [fire for fire, count in Counter(fire for fire, _ in ledger(name)).items() if count > 1] == []
         assert [side for side, _ in groupby(side for _, side in ledger(name))] == ["old", "new", "old"]

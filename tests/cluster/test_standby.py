@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from tests.support.processes import HOST, Agent, Witness, fire_second
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 KEY = "--encrypt=MDEyMzQ1Njc4OTAxMjM0NQ=="
 FIRE = "$DKRON_JOB_NAME $DKRON_FIRE_TIME"
@@ -102,7 +102,7 @@ def test_a_planned_switch_and_the_way_back_miss_and_double_nothing(pair: Pair, w
     assert not west.post("/v1/standby/promote")["standby"]
     assert standby(east)["standby"]
     runs_on(west)
-    until(lambda: "later swordfish" in witness.lines(), 60, "the run for a later time takes place")
+    assert_soon(lambda: "later swordfish" in witness.lines(), 60, "the run for a later time takes place")
     west.job("new", "true")
 
     assert not east.post("/v1/standby/promote")["standby"]
@@ -115,7 +115,7 @@ def test_a_planned_switch_and_the_way_back_miss_and_double_nothing(pair: Pair, w
         ran = Counter(line.split()[0] for line in witness.lines())
         return ran["child"] == ran["parent"]
 
-    until(each_parent_has_its_child, 60, "every chain has ended")
+    assert_soon(each_parent_has_its_child, 60, "every chain has ended")
     assert tally(witness, "tick") == tally(witness, "parent") == (set(), set())
     assert witness.lines().count("later swordfish") == 1
     assert fires(pair, "tick", "skipped") == fires(pair, "tick", "missed") == set()

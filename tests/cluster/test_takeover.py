@@ -13,7 +13,7 @@ from dkronpy.model.times import parse_rfc3339, rfc3339
 from tests.support import dkron_directory as dkron
 from tests.support.processes import HOST, SECOND, Agent, Witness
 from tests.support.serf import serf_agent
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 
 @pytest.fixture
@@ -71,7 +71,7 @@ def test_catches_up_on_the_fires_that_dkron_has_not_started(server: Agent, witne
         return sorted(parse_rfc3339(line) // SECOND for line in witness.lines() if line != "after")
 
     expected = [*range(last + 1, last + 5)]
-    until(lambda: {*expected} <= {*fires()} and "after" in witness.lines(), 60, "the fires are caught up")
+    assert_soon(lambda: {*expected} <= {*fires()} and "after" in witness.lines(), 60, "the fires are caught up")
     assert fires()[:4] == expected
 
 

@@ -35,6 +35,15 @@ def until(look: Callable[[], T | None], within: float, what: str) -> T:
     return found
 
 
+def assert_soon(look: Callable[[], T | None], within: float, what: str) -> T:
+    """Do what `until` does, but fail like any assertion, without a second try. Use it for a result that has no other
+    sign of being complete, where a timeout means a missed run or lost data."""
+    try:
+        return until(look, within, what)
+    except WaitTimeout as timeout:
+        raise AssertionError(str(timeout)) from None
+
+
 @asynccontextmanager
 async def waiting(within: float, what: str) -> AsyncGenerator[None]:
     """Cancel the block after `within` seconds, and raise WaitTimeout. A TimeoutError of the code under test passes

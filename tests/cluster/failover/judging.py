@@ -10,6 +10,7 @@ from dataclasses import replace
 
 from tests.support.cluster import Cluster, ClusterNode, Verdict
 from tests.support.machine import measured
+from tests.support.waiting import WaitTimeout
 
 Fault = Callable[[Cluster, random.Random], None]
 
@@ -23,15 +24,18 @@ def judge_fault(cluster: Cluster, fault: Fault, name: str, seed: int) -> Verdict
     with measured() as machine:
         since = int(time.time()) + 1
         time.sleep(max(since + BEFORE + rng.random() - time.time(), 0))
-        fault(cluster, rng)
-        time.sleep(AFTER)
-        until_ = int(time.time())
-        cluster.start()
+        try:
+            fault(cluster, rng)
+            time.sleep(AFTER)
+            until_ = int(time.time())
+            cluster.start()
+        except WaitTimeout:  # a second try must not hide a run that has started twice by now
+            assert not cluster.judge(since, time.time(), jobs=0).doubled
+            raise
         verdict = replace(cluster.judge(since, until_), machine=machine)
-    differences = cluster.disagreements(since, until_)
     assert not verdict.missed
     assert not verdict.doubled
-    assert not differences
+    assert not cluster.disagreements(since, until_)
     return verdict
 
 

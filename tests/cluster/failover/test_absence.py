@@ -11,7 +11,7 @@ from dkronpy.model.execution import State
 from tests.conftest import FULL
 from tests.support.cluster import Cluster
 from tests.support.processes import SECOND
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 pytestmark = pytest.mark.needs("etcd")
 
@@ -39,7 +39,7 @@ def test_upgrading_an_agent_loses_no_fires(cluster: Cluster) -> None:
     assert (told["verdict"], f"{agent.name} is away" in told["explanation"]) == ("waiting", True)
     cluster.launch(agent)
     back = time.time()
-    until(lambda: ran(back), 60, "the agent runs the job again")
+    assert_soon(lambda: ran(back), 60, "the agent runs the job again")
     server.call("PATCH", "/v1/jobs/only", {"disabled": True})
     first, last = int(stopped) + 1, int(back)
 

@@ -11,7 +11,7 @@ import pytest
 from tests.support.cluster import Cluster
 from tests.support.machine import measured
 from tests.support.network import Network
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 pytestmark = pytest.mark.needs("etcd", "ip")
 
@@ -44,7 +44,7 @@ def test_a_rollout_changes_the_address_of_every_node(net: Network, make_cluster:
             def runs(name: str = f"on-{node.name}", up: float = up) -> list[float]:
                 return [at for job, _, at, _ in cluster.lines(up - 5, up + 600) if job == name and at > up]
 
-            late[node.name] = until(runs, 120, f"{node.name} has runs")[0] - up
+            late[node.name] = assert_soon(runs, 120, f"{node.name} has runs")[0] - up
     verdict = cluster.judge(since, int(time.time()), 5)
     assert not verdict.missed
     assert not verdict.doubled

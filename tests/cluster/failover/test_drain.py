@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from tests.support.cluster import Cluster
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 pytestmark = pytest.mark.needs("etcd")
 
@@ -39,4 +39,4 @@ def test_a_drained_node_gets_no_new_runs(make_cluster: Callable[..., Cluster]) -
     assert shown[leader.name] is None
     cluster.any().call("POST", f"/v1/nodes/{agent}/undrain")
     begun = time.time_ns()
-    until(lambda: (e := newest("success")) and e["group"] > begun, 60, "the agent runs the job again")
+    assert_soon(lambda: (e := newest("success")) and e["group"] > begun, 60, "the agent runs the job again")

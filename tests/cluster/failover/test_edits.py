@@ -21,7 +21,7 @@ from tests.conftest import FULL
 from tests.support.cluster import Cluster
 from tests.support.machine import measured
 from tests.support.processes import SECOND
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon
 
 pytestmark = pytest.mark.needs("etcd")
 
@@ -129,8 +129,7 @@ def test_acknowledged_edits_are_kept(cluster: Cluster, seed: int) -> None:
         return {job["name"]: (job["metadata"]["number"], job["disabled"]) for job in found}
 
     for server in cluster.servers:  # some may not have read the others' edits yet
-        until(lambda one=server: stored(one) == expected, 60, f"{server.name} has the acknowledged edits")
-        assert stored(server) == expected
+        assert_soon(lambda one=server: stored(one) == expected, 60, f"{server.name} has the acknowledged edits")
     for name in expected:
         cluster.any().call("DELETE", f"/v1/jobs/{name}")
 
@@ -237,7 +236,7 @@ def test_a_leader_with_a_stalled_watch_steps_down(make_cluster: Callable[..., Cl
     begin = int(time.time()) + 1
     asked = cluster.follower().call("POST", "/v1/jobs", job("asked", 1, "@manually", cluster.note, disabled=False))
     cluster.follower().call("POST", f"/v1/jobs/{asked['name']}/run")
-    until(lambda: "asked" in cluster.witness.read_text(), 60, "another server leads and carries out the trigger")
+    assert_soon(lambda: "asked" in cluster.witness.read_text(), 60, "another server leads and carries out the trigger")
     (cluster.folder / f"hold-{leader.name}").unlink()
     verdict = cluster.judge(begin, int(time.time()))
     assert verdict.missed == verdict.doubled == []

@@ -15,7 +15,7 @@ from tests.support.cluster import Cluster
 from tests.support.databases import Postgres
 from tests.support.machine import measured
 from tests.support.processes import SECOND
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 pytestmark = pytest.mark.needs("etcd")
 
@@ -66,7 +66,7 @@ def test_no_record_is_lost_when_the_database_is_paused_and_killed(
             found, _ = leader._ask("GET", f"/v1/executions?limit=1000&output_size_limit=100&{span}")
             return [e["id"] for e in found if e["output"] != f"of {e['id']}\n"]
 
-        until(lambda: wrong() == [], 60, "each execution has its output")
+        assert_soon(lambda: wrong() == [], 60, "each execution has its output")
         assert verdict.runs == 10 * (until_ - since)
 
 
@@ -94,6 +94,6 @@ def test_a_new_leader_takes_over_many_results_that_wait_for_the_database(
         until(lambda: ran(700), 60, "700 results wait")
         server.kill()
         cluster.start()
-        until(lambda: ran(1000), 60, "the jobs run again")
+        assert_soon(lambda: ran(1000), 60, "the jobs run again")
         database.start()
         assert cluster.disagreements(0, int(time.time())) == []

@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.cluster import Cluster
 from tests.support.receiver import Receiver, receiver
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 pytestmark = pytest.mark.needs("etcd")
 
@@ -27,7 +27,9 @@ def test_no_message_is_lost_with_its_leader(make_cluster: Callable[..., Cluster]
             leader = cluster.wait_for_leader()
             leader.kill()
             hook.hanging = False
-            until(lambda name=name: states(cluster, name) == ["sent"], 60, f"{name} is reported by the next leader")
+            assert_soon(
+                lambda name=name: states(cluster, name) == ["sent"], 60, f"{name} is reported by the next leader"
+            )
             cluster.start()
     found = [request.json["id"] for request in hook.requests]
     assert len(set(found)) == 3

@@ -13,7 +13,7 @@ import pytest
 from dkronpy.history.store.history import OUTPUT_LIMIT
 from dkronpy.model.execution import State
 from tests.support.cluster import Cluster, ClusterNode
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 pytestmark = pytest.mark.needs("etcd")
 
@@ -60,7 +60,7 @@ def _output(node: ClusterNode, execution: Any) -> bytes:
             data = answer.read()
             return data if int(answer.headers["X-Output-Start"]) + len(data) == execution["output_size"] else None
 
-    return until(look, 60, "the end of the output is stored")
+    return assert_soon(look, 60, "the end of the output is stored")
 
 
 def _whole(cluster: Cluster, execution: Any, produced: bytes) -> None:

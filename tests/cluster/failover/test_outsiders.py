@@ -19,7 +19,7 @@ from dkronpy.rpc.channel import NONCE_BYTES, ChannelError, Hello, Secret, Welcom
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.processes import HOST, SECOND
 from tests.support.serf import serf_agent
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 pytestmark = pytest.mark.needs("etcd", "serf")
 
@@ -43,7 +43,7 @@ def test_a_plain_serf_member_gets_no_jobs(cluster: Cluster, tmp_path: Path) -> N
         def ran() -> set[str]:
             return {e["node_name"] for e in cluster.any().call("GET", "/v1/executions?job=everywhere")}
 
-        until(lambda: ran() >= {node.name for node in cluster.nodes}, 60, "every node runs it")
+        assert_soon(lambda: ran() >= {node.name for node in cluster.nodes}, 60, "every node runs it")
         time.sleep(2)
         cluster.any().call("PATCH", "/v1/jobs/everywhere", {"disabled": True})
         assert not cluster.disagreements(since, int(time.time()))
@@ -79,7 +79,7 @@ async def test_a_peer_without_the_key_learns_nothing(make_cluster: Callable[...,
             "the epoch is the leader's",
         )
         cluster.add_jobs(1, tags=[{"node": "a1"}])
-        until(lambda: "job0" in cluster.witness.read_text(), 60, "the node still carries out its leader's orders")
+        assert_soon(lambda: "job0" in cluster.witness.read_text(), 60, "the node still carries out its leader's orders")
     finally:
         for stranger in strangers:
             stranger.clean_up()

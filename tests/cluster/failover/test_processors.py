@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.cluster import Cluster
 from tests.support.receiver import receiver
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 pytestmark = pytest.mark.needs("etcd")
 
@@ -35,7 +35,7 @@ def test_output_arrives_although_leaders_are_killed(cluster: Cluster) -> None:
         cluster.any().call("POST", "/v1/jobs", job)
         for _ in range(KILLS):
             enough = len(received()) + RUNS
-            until(lambda enough=enough: len(received()) >= enough, 60, f"there are {enough} documents")
+            assert_soon(lambda enough=enough: len(received()) >= enough, 60, f"there are {enough} documents")
             leader = cluster.wait_for_leader()
             leader.kill()
             cluster.wait_for_leader()

@@ -15,7 +15,7 @@ from dkronpy.model.execution import State
 from tests.support.cluster import Cluster
 from tests.support.processes import HOST, free_port
 from tests.support.prometheus import ask
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 pytestmark = pytest.mark.needs("etcd", "prometheus")
 
@@ -70,7 +70,7 @@ def test_prometheus_sums_match_the_history(make_cluster: Callable[..., Cluster],
         until(lambda: min(prometheus.ask("dkron_runs_total").values(), default=0) >= 4, 60, "every job ran")
         cluster.wait_for_leader().kill()
         cluster.wait_for_leader()
-        until(lambda: min(prometheus.ask("dkron_runs_total").values(), default=0) >= 8, 90, "every job ran on")
+        assert_soon(lambda: min(prometheus.ask("dkron_runs_total").values(), default=0) >= 8, 90, "every job ran on")
         cluster.any().call("POST", "/v1/pause")
 
         def settled() -> list[State]:
@@ -97,7 +97,7 @@ def test_prometheus_sums_match_the_history(make_cluster: Callable[..., Cluster],
                 f"{figure}: {found[figure]}, {counts[figure]}" for figure in asked if found[figure] != counts[figure]
             ]
 
-        until(lambda: differing() == [], 90, "sums equal the history's counts")
+        assert_soon(lambda: differing() == [], 90, "sums equal the history's counts")
         whole = until(lambda: prometheus.ask("sum(dkron_runs_total)"), 60, "there is a scrape")[""]
         assert whole >= 32
         # Until a scrape of the killed server fails, its last values may coexist with those of the next leader.
@@ -107,6 +107,6 @@ def test_prometheus_sums_match_the_history(make_cluster: Callable[..., Cluster],
         lost = "on (job_name) dkron_job_executions_total{outcome='lost'}"
         observed = "sum by (job_name) (dkron_run_duration_seconds_count)"
         same = f"{observed} == sum by (job_name) (dkron_runs_total - {lost})"
-        until(lambda: len(prometheus.ask(same)) == 4, 60, "durations are counted for every run that is not lost")
+        assert_soon(lambda: len(prometheus.ask(same)) == 4, 60, "durations are counted for every run that is not lost")
         quantiles = "count by (job_name) (dkron_run_duration_seconds{quantile='0.99'})"
         until(lambda: len(prometheus.ask(quantiles)) == 4, 60, "there are quantiles of each job")

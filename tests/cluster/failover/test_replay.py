@@ -7,7 +7,7 @@ import json
 import pytest
 
 from tests.support.cluster import Cluster
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon
 
 pytestmark = [pytest.mark.needs("etcd"), pytest.mark.full]
 
@@ -23,7 +23,7 @@ def test_a_failover_is_no_difference(cluster: Cluster) -> None:
 
     def let_ten_fires_pass() -> None:
         before = fires()
-        until(lambda: fires() >= before + 10, 120, "the jobs go on")
+        assert_soon(lambda: fires() >= before + 10, 120, "the jobs go on")
 
     let_ten_fires_pass()
     cluster.wait_for_leader().kill()

@@ -11,7 +11,7 @@ import pytest
 
 from tests.support.cluster import Cluster
 from tests.support.receiver import receiver
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 pytestmark = pytest.mark.needs("etcd")
 
@@ -34,12 +34,12 @@ def test_the_next_leader_only_repeats_reports_that_may_be_missing(make_cluster: 
         (go / "s1").touch()
         until(lambda: metric(cluster, 'dkron_reports_total{outcome="delivered"') == 1, 60, "s1's report is delivered")
         (go / "s2").touch()
-        until(lambda: "s2" in reported(), 60, "the execution on s2 is reported")
+        assert_soon(lambda: "s2" in reported(), 60, "the execution on s2 is reported")
         cluster.wait_for_leader().kill()
         cluster.wait_for_leader()
         (go / "s3").touch()
         cluster.start()
-        until(lambda: "s3" in reported(), 60, "the execution on s3 is reported")
+        assert_soon(lambda: "s3" in reported(), 60, "the execution on s3 is reported")
         until(lambda: metric(cluster, "dkron_groups_in_store") == 0, 60, "the run has left the store")
     found = reported()
     assert (found["s1"], found["s3"]) == (1, 1)

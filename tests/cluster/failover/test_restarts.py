@@ -15,7 +15,7 @@ from tests.cluster.failover.conftest import TAGS
 from tests.conftest import FULL
 from tests.support.cluster import Cluster, Verdict
 from tests.support.machine import measured
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 pytestmark = pytest.mark.needs("etcd")
 
@@ -109,6 +109,6 @@ def test_etcd_takes_less_after_a_restart(make_cluster: Callable[..., Cluster]) -
     def started() -> bool:
         return len(list(cluster.lines(since, since + 20))) >= 200
 
-    until(started, 120, "all jobs have run twice")
+    assert_soon(started, 120, "all jobs have run twice")
     assert Counter(job for job, *_ in cluster.lines(since, since + 20)) == dict.fromkeys(jobs, 2)
     assert any("--max-txn-ops" in server.logged() for server in cluster.servers)

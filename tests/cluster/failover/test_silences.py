@@ -11,7 +11,7 @@ import pytest
 from tests.cluster.failover.test_notifications import fail
 from tests.support.cluster import Cluster
 from tests.support.receiver import Receiver, receiver
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 pytestmark = pytest.mark.needs("etcd")
 PUBLIC = "http://cron.example"
@@ -34,19 +34,19 @@ def test_neither_a_silence_nor_its_page_is_lost_with_the_leader(make_cluster: Ca
         cluster.wait_for_leader()
         fail(cluster, "quiet-after")
         fail(cluster, "loud")
-        until(lambda: about(hook, "loud"), 60, "the next leader tells of a later failure")
+        assert_soon(lambda: about(hook, "loud"), 60, "the next leader tells of a later failure")
         assert not any("quiet-" in request.text for request in hook.requests)
         assert len(about(hook, "taken")) == 1
         assert cluster.any().call("GET", "/v1/jobs/taken")["taken_by"] == "Ann (via ops)"
 
         cluster.any().call("DELETE", f"/v1/silences/{silence['id']}")
-        until(lambda: about(hook, "quiet-before") and about(hook, "quiet-after"), 10, "both are told at once")
+        assert_soon(lambda: about(hook, "quiet-before") and about(hook, "quiet-after"), 10, "both are told at once")
 
         # The failure returns to all while nobody leads.
         cluster.start()
         cluster.any().call("POST", "/v1/jobs/taken/acknowledgement", {"for": "1s"})
         cluster.wait_for_leader().kill()
-        until(lambda: len(about(hook, "taken")) == 2, 60, "the next leader tells that it is still broken")
+        assert_soon(lambda: len(about(hook, "taken")) == 2, 60, "the next leader tells that it is still broken")
         assert cluster.any().call("GET", "/v1/silences") == []
     assert [len(about(hook, job)) for job in ("quiet-before", "quiet-after", "loud")] == [1, 1, 1]
 

@@ -10,7 +10,7 @@ from typing import Any
 
 from tests.support.cluster import Cluster
 from tests.support.small_disk import mounted
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 
 def add_job(cluster: Cluster, tags: dict[str, str], schedule: str = "@manually", **config: str) -> None:
@@ -73,6 +73,6 @@ def test_what_a_frozen_agent_never_started_is_not_lost(make_cluster: Callable[..
     def now() -> Any:
         return server.call("GET", f"/v1/jobs/job/executions/{lost['id']}")
 
-    until(lambda: now()["state"] == "missed", 30, "the run is recorded as missed")
+    assert_soon(lambda: now()["state"] == "missed", 30, "the run is recorded as missed")
     assert (now()["error"], len(now()["replaced"])) == (f"{agent.name} was away", 1)
     assert len(cluster.witness.read_text().splitlines()) == 1

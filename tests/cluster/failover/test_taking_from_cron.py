@@ -17,7 +17,7 @@ from dkronpy.moving.schedulers.crontabs import GIVEN_BACK
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.processes import HOST
 from tests.support.real_cron import MINUTE, NEEDS, RealCron
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 pytestmark = [NEEDS, pytest.mark.needs("etcd")]
 
@@ -40,7 +40,17 @@ class Scene:
     def taken(self) -> int:
         return (self.file.read_text() + self.cron.listed()).count("# dkronpy took")
 
+    def _await_runs(self) -> None:
+        """Wait until the fires of this minute have run. After the next skip they would be over a minute late, which is
+        outside their catch-up window."""
+        now = self.cron.now()
+        assert_soon(lambda: not self.cron.figures(NAMES, now - MINUTE, now).missed, PATIENCE, "all fires have run")
+
     def next_minute(self) -> None:
+        self._skip()
+        self._await_runs()
+
+    def _skip(self) -> None:
         """Go on to the part of the next minute in which cron can be switched."""
         then = self.cron.now() // MINUTE * MINUTE + MINUTE
         if self._skipping:
@@ -53,10 +63,12 @@ class Scene:
         with ThreadPoolExecutor() as pool:
             done = pool.submit(follower.dkron, command, *NAMES, f"--timeout={PATIENCE}")
             until(lambda: begun() or done.done(), PATIENCE, "the switch has begun")
+            self._await_runs()  # only waits if another minute has begun meanwhile
             leader.kill()
-            self.next_minute()
+            self._skip()
             done.result()
         self.cluster.start()
+        self._await_runs()
 
 
 def fires_wait(node: ClusterNode) -> bool:
@@ -83,10 +95,6 @@ def test_each_fire_runs_once(make_cluster: Callable[..., Cluster], tmp_path: Pat
         cluster.start()
         for source in ([str(scene.file), "--system"], [str(tmp_path / "own"), "--user=root"]):
             cluster.any().dkron("import", "crontab", *source, "--shadow", "--tag=node=a1")
-        with Client(f"http://{HOST}:{cluster.wait_for_leader().port}") as client:
-            for name in NAMES:  # on a busy machine, the clock can skip two minutes before a new leader decides a fire
-                job, etag = client.read_job(name)
-                client.put_job({**job, "catchup": {**job["catchup"], "window": "1h"}}, etag=etag)
         start = cron.now()
 
         def compared() -> dict[str, dict[str, int]]:
@@ -105,11 +113,13 @@ def test_each_fire_runs_once(make_cluster: Callable[..., Cluster], tmp_path: Pat
         end = cron.now() - 5 * SECOND
         cron.rest()
 
-        until(lambda: not cron.figures(NAMES, start, end).missed, 120, "all fires have run")
+        assert_soon(lambda: not cron.figures(NAMES, start, end).missed, 120, "all fires have run")
         figures = cron.figures(NAMES, start, end)
         print(figures)  # noqa: T201 -- shown with -s
         assert (figures.missed, figures.twice) == ([], [])
         assert min(figures.there, figures.here) >= 20
         total = figures.there + figures.here
-        until(lambda: sum(c["both"] + c["once"] for c in compared().values()) >= total, 120, "the comparison agrees")
+        assert_soon(
+            lambda: sum(c["both"] + c["once"] for c in compared().values()) >= total, 120, "the comparison agrees"
+        )
         assert {kind for counts in compared().values() for kind in counts if counts[kind]} == {"both", "once"}

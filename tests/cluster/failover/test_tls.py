@@ -16,7 +16,7 @@ import pytest
 from tests.support.certificates import Authority, make_certificates
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.processes import HOST
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 pytestmark = pytest.mark.needs("etcd")
 
@@ -69,7 +69,7 @@ def test_nodes_talk_over_tls(make_cluster: Callable[..., Cluster], tmp_path: Pat
     cluster = make_cluster(servers=2, agents=1, options=[f"--encrypt={KEY}", *certificates])
     cluster.start()
     cluster.add_jobs(2, tags=[{"node": "a1"}, {"node": cluster.follower().name}])
-    until(lambda: {"job0", "job1"} <= set(cluster.witness.read_text().split()), 60, "jobs run on other nodes")
+    assert_soon(lambda: {"job0", "job1"} <= set(cluster.witness.read_text().split()), 60, "jobs run on other nodes")
 
     def states() -> set[str]:
         return {peer["state"] for peer in cluster.any().call("GET", "/v1/raft/peers")}

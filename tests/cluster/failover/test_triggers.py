@@ -15,7 +15,7 @@ import pytest
 from dkronpy.model.times import rfc3339
 from tests.support.cluster import Cluster
 from tests.support.processes import SECOND
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon
 
 pytestmark = pytest.mark.needs("etcd")
 
@@ -71,8 +71,8 @@ def test_triggers_run_once_while_leaders_are_killed(make_cluster: Callable[..., 
             cluster.launch(leader)
         time.sleep(0.1)
     cluster.start()
-    until(lambda: not cluster.any().call("GET", "/v1/triggers"), 60, "all triggers have started")
-    until(lambda: not list(triggers.glob("*/*.*")), 120, "no file is left, and none was put aside")
+    assert_soon(lambda: not cluster.any().call("GET", "/v1/triggers"), 60, "all triggers have started")
+    assert_soon(lambda: not list(triggers.glob("*/*.*")), 120, "no file is left, and none was put aside")
 
     def ended() -> Counter[str] | None:
         found = list(cluster.any().executions(""))
@@ -80,7 +80,7 @@ def test_triggers_run_once_while_leaders_are_killed(make_cluster: Callable[..., 
             return None
         return Counter(execution["trigger_type"] for execution in found)
 
-    runs = until(ended, 120, "every run has ended and none was lost")
+    runs = assert_soon(ended, 120, "every run has ended and none was lost")
     assert kills >= 4
     assert min(len(files), len(asked)) > 50
     assert {name: runs[name] for name in (*files, *asked)} == dict.fromkeys((*files, *asked), 1)

@@ -16,7 +16,7 @@ from tests.support.cluster import Cluster, ClusterNode, Verdict
 from tests.support.machine import measured
 from tests.support.processes import HOST, SECOND
 from tests.support.receiver import receiver
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 pytestmark = pytest.mark.needs("etcd")
 
@@ -50,7 +50,7 @@ def fill(server: ClusterNode, hook: str) -> None:
     runs[0]["output"] = OUTPUT
     for start in range(0, RUNS, 1000):
         server.call("POST", "/v1/jobs/old/executions?count", runs[start : start + 1000])
-    until(lambda: server.call("GET", "/v1/jobs/old")["success_count"] == RUNS, 60, "the runs are counted")
+    assert_soon(lambda: server.call("GET", "/v1/jobs/old")["success_count"] == RUNS, 60, "the runs are counted")
 
 
 def content(server: ClusterNode) -> dict[str, object]:
@@ -70,7 +70,7 @@ def test_a_server_in_use_grows_and_then_survives_the_loss_of_each_machine(
         assert OUTPUT in str(before)
         with measured() as machine:
             since = int(time.time()) + 1
-            until(lambda: any(first.lines(since, since + 1)), 60, "jobs run")
+            assert_soon(lambda: any(first.lines(since, since + 1)), 60, "jobs run")
             for server in (s2, s3):
                 server.start([s1.gossip_addr])
             first.start()
@@ -86,17 +86,19 @@ def test_a_server_in_use_grows_and_then_survives_the_loss_of_each_machine(
         time.sleep(1.5 - time.time() % 1)  # between two fires: what a lost machine was running is lost
         server.clean_up()
         down = time.time()
-        until(lambda down=down: any(first.lines(down + 1, down + 100)), 60, f"jobs run without {server.name}")
+        assert_soon(lambda down=down: any(first.lines(down + 1, down + 100)), 60, f"jobs run without {server.name}")
         first.start()
     end = int(time.time())
     verdict = first.judge(since, end)
     assert (verdict.missed, verdict.doubled) == ([], [])
     assert first.disagreements(since, end) == []
     span = f"until={rfc3339(end * SECOND)}"
-    until(lambda: [*s1.executions(span)] == [*s2.executions(span)] == [*s3.executions(span)], 60, "all histories agree")
+    assert_soon(
+        lambda: [*s1.executions(span)] == [*s2.executions(span)] == [*s3.executions(span)], 60, "all histories agree"
+    )
 
     s2.call("POST", "/v1/jobs/old")
-    until(lambda: s3.call("GET", "/v1/jobs/old")["success_count"] > RUNS, 60, "a run has got the secret")
+    assert_soon(lambda: s3.call("GET", "/v1/jobs/old")["success_count"] > RUNS, 60, "a run has got the secret")
 
 
 def test_servers_that_cannot_join_end_with_the_reason(first: Cluster) -> None:
@@ -143,7 +145,7 @@ def test_an_unused_server_joins_later_and_either_of_two_can_stop(first: Cluster)
         stopping.stop()
         first.wait_for_store([staying])
         down = time.time()
-        until(lambda down=down: any(first.lines(down + 1, down + 100)), 60, f"jobs run without {stopping.name}")
+        assert_soon(lambda down=down: any(first.lines(down + 1, down + 100)), 60, f"jobs run without {stopping.name}")
         first.start()
     verdict = first.judge(since, int(time.time()))
     assert (verdict.missed, verdict.doubled) == ([], [])

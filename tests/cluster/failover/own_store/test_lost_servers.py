@@ -15,7 +15,7 @@ from dkronpy.backup.file import Value, read
 from tests.cluster.test_backup import dkron
 from tests.support.cluster import Cluster, ClusterNode, Verdict
 from tests.support.processes import free_port
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 pytestmark = pytest.mark.needs("etcd")
 
@@ -39,7 +39,7 @@ def lose(*servers: ClusterNode) -> None:
 
 def jobs_run(cluster: Cluster) -> None:
     now = time.time()
-    until(lambda: any(cluster.lines(now, now + 200)), 90, "jobs run")
+    assert_soon(lambda: any(cluster.lines(now, now + 200)), 90, "jobs run")
 
 
 def status(server: ClusterNode, of: ClusterNode) -> str:

@@ -18,7 +18,7 @@ from dkronpy.model.times import rfc3339
 from tests.cluster.failover.test_rotation import done
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.network import Network
-from tests.support.waiting import until
+from tests.support.waiting import assert_soon, until
 
 pytestmark = pytest.mark.needs("etcd")
 
@@ -42,13 +42,15 @@ def test_a_full_store_gets_room_again(make_cluster: Callable[..., Cluster]) -> N
             return False
         return True
 
-    for _ in range(100):  # 25 MB
+    runs = 0
+    while not any("etcd has room again" in each.logged() for each in cluster.servers):
+        assert runs < 200, "the store has taken more than its quota"
         until(partial(write, time.time_ns()), 120, "the store takes the write")
+        runs += 1
     until(lambda: all("defragmented etcd" in each.logged() for each in cluster.servers), 100, "all are defragmented")
-    assert any("etcd has room again" in each.logged() for each in cluster.servers)
     times = {each: re.search(r"(\S+) INFO +defragmented", each.logged())[1] for each in cluster.servers}
     assert max(times, key=times.get) is last or cluster.etcd_leader() is not last
-    until(lambda: all(len([*s.executions("job=loud")]) == 100 for s in cluster.servers), 60, "all have all runs")
+    assert_soon(lambda: all(len([*s.executions("job=loud")]) == runs for s in cluster.servers), 60, "all have all runs")
 
 
 def install(program: Path, version: str) -> None:
