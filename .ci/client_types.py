@@ -20,6 +20,10 @@ Times are in RFC 3339. .ci/shapes.py writes this file from the structs in `dkron
 from __future__ import annotations
 
 from typing import Any, NotRequired, TypedDict
+
+# Programs written for 0.1.0 import these from here.
+from dkronpy.client.values import Chunk as Chunk
+from dkronpy.client.values import Piece as Piece
 '''
 SOURCES = {
     "BackfillAnswer": ("BackfillChoice",),

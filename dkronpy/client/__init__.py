@@ -187,8 +187,10 @@ __all__ = [
 
 def __getattr__(name: str) -> object:
     """Import the rest only when it is used: `AsyncClient` with aiohttp, and the types of the API's objects."""
-    if name not in __all__:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     from importlib import import_module
 
+    if name in ("certificates", "errors", "pieces", "shapes", "waiting"):  # earlier releases always imported these
+        return import_module(f"{__name__}.{name}")
+    if name not in __all__:
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     return getattr(import_module(f"{__name__}.{'aio' if name == 'AsyncClient' else 'shapes'}"), name)
