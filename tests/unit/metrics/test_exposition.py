@@ -339,13 +339,12 @@ async def test_alerts_and_the_dashboard_use_existing_metrics(tmp_path: Path) -> 
     rules = tmp_path / "rules.yml"
     records = [{"record": f"panel:{number}", "expr": text} for number, text in enumerate(asked)]
     rules.write_text(yaml.safe_dump({"groups": [{"name": "panels", "rules": records}]}))
-    alerts = deploy / "prometheus" / "alerts.yml"
-    for path in (rules, alerts):
-        assert promtool("check", "rules", "--lint-fatal", str(path))[0] == 0
-    code, said = promtool("test", "rules", str(alerts.parent / "alerts_test.yml"))
+    alerts = [deploy / "prometheus" / name for name in ("alerts.yml", "optional_alerts.yml")]
+    assert promtool("check", "rules", "--lint-fatal", str(rules), *map(str, alerts))[0] == 0
+    code, said = promtool("test", "rules", *(str(path.with_stem(f"{path.stem}_test")) for path in alerts))
     assert code == 0, said
     named = {name for name, _ in samples(await served(leading()))}
-    for text in (*asked, alerts.read_text()):
+    for text in (*asked, *(path.read_text() for path in alerts)):
         assert set(re.findall(r"\bdkron_\w+", text)) <= named, text
 
 
