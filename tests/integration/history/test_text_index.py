@@ -20,6 +20,7 @@ from dkronpy.history.sqlite.history import SqliteConnection, SqliteHistory, _res
 from dkronpy.history.text import Needle
 from dkronpy.model.execution import State
 from tests.integration.history.conftest import HISTORIES, T0, InPostgres, making, piece, ran, sqlite
+from tests.support.releases import RELEASES
 
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator, Iterator
@@ -27,7 +28,6 @@ if TYPE_CHECKING:
     from dkronpy.history.contract import History
     from dkronpy.model.execution import Execution
 
-RELEASES = Path(__file__).parents[2] / "data" / "released"
 ALPHABET = (b"a", b"b", b"ab", b" ", b"\n", b"\t ", b"\xff", b"\xc3", b"\xbc", b"\0", b"%", b"Error")
 
 
@@ -209,7 +209,7 @@ async def test_what_an_older_release_writes_is_found(history: Any) -> None:
         await index(history)
 
 
-@pytest.fixture(params=sorted(RELEASES.iterdir()), ids=lambda release: release.name)
+@pytest.fixture(params=RELEASES, ids=lambda release: release.name)
 def released(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     """Return the history that a release has written."""
     subprocess.run(["tar", "-xzf", request.param / "data.tar.gz", "-C", tmp_path], check=True)

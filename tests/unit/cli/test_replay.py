@@ -14,8 +14,8 @@ from dkronpy.model.units import SECOND
 from dkronpy.planning import fires
 from dkronpy.schedule import parse
 from tests.simulation.world import World
-from tests.support.forked import ROOT
 from tests.support.recorded import backup_of
+from tests.support.releases import RELEASES
 from tests.unit.cli.conftest import Dkron
 
 PERIOD = ("--from", "2027-01-15T08:00:00Z", "--to", "2027-01-15T08:01:30Z")
@@ -85,7 +85,7 @@ def test_mistakes(dkron: Dkron, backup: str, words: tuple[str, ...], code: int, 
     assert message in result.err
 
 
-@pytest.mark.parametrize("release", sorted((ROOT / "tests/data/released").iterdir()), ids=lambda path: path.name)
+@pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
 def test_this_release_decides_as_earlier_ones_did(dkron: Dkron, release: Path) -> None:
     period = ("--from=2020-01-01", "--to=2030-01-01", "--timezone=UTC")
     data = json.loads(dkron("replay", *period, f"--backup={release / 'backup.file'}", "--format=json").out)
