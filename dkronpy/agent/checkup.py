@@ -45,7 +45,7 @@ class Checkup:
             "configuration": self.invalid_settings,
             "disk": self._disk.faults,
             "host-zone": self._zone.faults,
-            "runner-died": self._node.deaths.warnings(),
+            "runner-died": [] if self._node.deaths.faults() else self._node.deaths.warnings(),
             **({} if self._server is None else self._server.risks()),
         }
 

@@ -25,8 +25,8 @@ class RecentDeaths:
         self._cause = cause
 
     def warnings(self) -> list[str]:
-        """Describe the recent deaths, unless they are a fault."""
-        return [] if self.faults() or not self._recent() else [self._message("has died")]
+        """Describe the latest death, if it is recent."""
+        return [self._message("has died")] if self._recent() else []
 
     def faults(self) -> list[str]:
         """Describe the recent deaths if there are so many that the node is unhealthy."""

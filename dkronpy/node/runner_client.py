@@ -137,7 +137,7 @@ class RunnerClient:
                 await asyncio.wait_for(ended.wait(), ENDED_WITHIN)
             except TimeoutError:
                 return ""
-            code = await watch.exit_code(REAPED_WITHIN)
+            code = watch.failure_code() or await watch.exit_code(REAPED_WITHIN)
         if not (cause := recorded_cause(self._spool_dir)):
             record_cause(self._spool_dir, cause := describe_exit(code))
         return cause

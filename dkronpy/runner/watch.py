@@ -9,6 +9,7 @@ import os
 import struct
 from collections.abc import Callable
 from contextlib import suppress
+from pathlib import Path
 from typing import Final
 
 from dkronpy.runner import libc
@@ -19,6 +20,7 @@ _POLL_INTERVAL_SECONDS: Final = 0.1
 _PIDFD_GET_INFO: Final = 0xC040FF0B  # _IOWR(0xFF, 11, 64 bytes): linux/pidfd.h
 _PIDFD_INFO_EXIT: Final = 1 << 3
 _PIDFD_INFO_CODE: Final = 60  # offset of the wait status in struct pidfd_info
+_STAT_THREADS, _STAT_EXIT_CODE = 17, 49  # fields of /proc/PID/stat, counted from the one after the name
 
 
 class ProcessWatch:
@@ -87,6 +89,15 @@ class ProcessWatch:
             await asyncio.sleep(pause)
             pause = min(2 * pause, _POLL_INTERVAL_SECONDS)
 
+    def failure_code(self) -> int | None:
+        """Return what `exit_code` would, on any kernel, as long as the process has ended and is not reaped. /proc shows
+        0 to those who may not know, so that counts as unknown."""
+        try:
+            status = int(Path(f"/proc/{self.pid}/stat").read_bytes().rpartition(b")")[2].split()[_STAT_EXIT_CODE])
+            return os.waitstatus_to_exitcode(status) or None
+        except (OSError, ValueError, IndexError):  # it is reaped, or a sandbox imitates only parts of /proc
+            return None
+
     def close(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
@@ -100,4 +111,4 @@ class ProcessWatch:
         except ProcessLookupError:
             return False
         # The first thread can be a zombie while others still hold the process's files and ports.
-        return fields[0] not in {b"Z", b"X"} or int(fields[17]) > 1
+        return fields[0] not in {b"Z", b"X"} or int(fields[_STAT_THREADS]) > 1

@@ -67,7 +67,7 @@ def test_output_is_kept_if_the_shell_is_killed_with_the_runner(agent: Agent, wit
     assert len(witness.lines()) == 1
     (warning,) = (text for text in agent.get("/health")["warnings"] if text.startswith("the runner has died: "))
     cause = warning.removeprefix("the runner has died: ")
-    # Only new kernels tell the signal, and only once the process is reaped.
+    # Old kernels forget the signal as soon as the process is reaped.
     assert cause in {"it was ended by signal 9, SIGKILL", "it left no message, so it was probably killed"}
     assert f"the runner died: {cause}" in agent.logged()
     assert execution["state"] == "failed" or f"the runner died ({cause})" in execution["error"]

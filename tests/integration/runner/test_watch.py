@@ -31,6 +31,7 @@ async def test_signals_reach_only_the_watched_process(pidfd_open, monkeypatch: p
         watch.send(signal.SIGKILL)
         async with waiting(30, "the watch notices the end"):
             await ended.wait()
+        assert watch.failure_code() == -signal.SIGKILL
         assert process.wait() == -signal.SIGKILL
         monkeypatch.setattr(os, "kill", lambda *_: pytest.fail("another process may have this pid by now"))
         watch.send(signal.SIGKILL)

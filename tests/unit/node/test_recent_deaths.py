@@ -6,7 +6,7 @@ from dkronpy.model.units import SECOND
 from dkronpy.node.recent_deaths import RecentDeaths
 
 
-def test_three_deaths_within_ten_minutes_are_a_fault_and_fewer_a_warning():
+def test_a_death_is_a_warning_for_ten_minutes_and_three_are_a_fault():
     minute = 0
     deaths = RecentDeaths(lambda: minute * 60 * SECOND)
     seen = {}
@@ -16,5 +16,5 @@ def test_three_deaths_within_ten_minutes_are_a_fault_and_fewer_a_warning():
         seen[minute] = deaths.warnings(), deaths.faults()
     assert seen[0] == seen[15] == ([], [])
     assert seen[4] == (["the runner has died: cause 3"], [])
-    assert seen[5] == seen[10] == ([], ["the runner keeps dying: cause 5"])
+    assert seen[5] == seen[10] == (["the runner has died: cause 5"], ["the runner keeps dying: cause 5"])
     assert seen[11] == seen[14] == (["the runner has died: cause 5"], [])
