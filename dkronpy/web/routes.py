@@ -8,7 +8,7 @@ import posixpath
 import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cache, cached_property
 from pathlib import Path, PurePosixPath
 from typing import Final
 
@@ -79,8 +79,9 @@ class StaticFiles:
         styles = dict.fromkeys([*_FIRST_STYLES, *(path for path in bodies if path.endswith(".css"))])
         bodies["styles.css"] = b"".join(bodies.pop(path) for path in styles)
         bodies["frame.css"] = frame
-        first = _needed(bodies, "main.js")
-        bodies |= _flattened(bodies, first)
+        imports = {path: _imports(_IMPORT, path, body) for path, body in bodies.items()}
+        first = _needed(imports, "main.js")
+        bodies |= _flattened(bodies, imports, first)
         digest = hashlib.sha256(page)
         for path, body in bodies.items():
             digest.update(f"{path}\0{len(body)}\0".encode() + body)
@@ -102,21 +103,23 @@ def _imports(pattern: re.Pattern[bytes], path: str, body: bytes) -> list[str]:
     return [posixpath.normpath(posixpath.join(folder, name.decode())) for name in pattern.findall(body)]
 
 
-def _needed(bodies: Mapping[str, bytes], module: str) -> list[str]:
+def _needed(imports: Mapping[str, list[str]], module: str) -> list[str]:
     """Return a module and all that it imports at once, directly or through others."""
     modules = [module]
     for path in modules:
-        modules += [name for name in dict.fromkeys(_imports(_IMPORT, path, bodies[path])) if name not in modules]
+        modules += [name for name in dict.fromkeys(imports[path]) if name not in modules]
     return modules
 
 
-def _flattened(bodies: Mapping[str, bytes], loaded: Collection[str]) -> dict[str, bytes]:
+def _flattened(
+    bodies: Mapping[str, bytes], imports: Mapping[str, list[str]], loaded: Collection[str]
+) -> dict[str, bytes]:
     """Return the modules that are imported on demand, each with imports of all that it needs besides the `loaded` ones.
     Browsers then ask for these together, and don't wait for one level of imports after the other."""
 
     def flat(module: str) -> bytes:
         root = "../" * module.count("/") or "./"
-        lines = (f"\nimport '{root}{path}';" for path in _needed(bodies, module)[1:] if path not in loaded)
+        lines = (f"\nimport '{root}{path}';" for path in _needed(imports, module)[1:] if path not in loaded)
         return bodies[module] + "".join(lines).encode()
 
     later = {name for path, body in bodies.items() for name in _imports(_LATER_IMPORT, path, body)}
@@ -173,11 +176,16 @@ def redirect(request: web.Request) -> web.Response:
     return web.Response(status=302, headers={"Location": place, "Cache-Control": _REVALIDATE, "Vary": "Accept"})
 
 
+@cache
+def _packaged_files() -> StaticFiles:
+    return StaticFiles(Path(__file__).with_name("static"))
+
+
 class DashboardRoutes:
     """`/ui/`, and the redirects to it."""
 
     def __init__(self) -> None:
-        self._files = StaticFiles(Path(__file__).with_name("static"))
+        self._files = _packaged_files()
 
     def routes(self) -> list[web.RouteDef]:
         return [
