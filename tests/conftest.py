@@ -21,6 +21,7 @@ from tests.support import consul, programs
 from tests.support.machine import MEMORY
 
 FULL = bool(os.environ.get("DKRONPY_FULL"))
+QUICK = bool(os.environ.get("DKRONPY_QUICK"))
 
 # Started in the background of a script, SIGINT is ignored, here and in every process that a test starts.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
@@ -36,7 +37,7 @@ if MEMORY and not FULL:
 # Look for garbage less often. The fixtures below collect it where that matters.
 gc.set_threshold(20_000)
 
-EXAMPLES = 2000 if FULL else 20 if os.environ.get("DKRONPY_QUICK") else 50
+EXAMPLES = 2000 if FULL else 20 if QUICK else 50
 hypothesis.settings.register_profile(
     "dkronpy",
     max_examples=EXAMPLES,
@@ -52,6 +53,11 @@ if not FULL:
     # Hypothesis mixes the literals of all imported modules into its examples, and has no setting against that. A test
     # would get other examples alone than in a whole run, and after any change of the source.
     providers.is_local_module_file = lambda _: False
+
+
+def seeds(count: int, *, full: int) -> range:
+    """Return the seeds of a simulation: `count` of them, `full` with `--full`, and two with `--quick`."""
+    return range(full if FULL else 2 if QUICK else count)
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)

@@ -11,7 +11,7 @@ from dkronpy.model.execution import Execution, State, Trigger
 from dkronpy.model.job import Concurrency, Job, ScheduleEntry
 from dkronpy.model.records import Backfill, BackfillPolicy
 from dkronpy.model.units import SECOND
-from tests.conftest import FULL
+from tests.conftest import seeds
 from tests.simulation.test_dependents import OneFault
 from tests.simulation.test_run_queue import Watched, in_flight
 from tests.simulation.test_scheduling import check, quiet, run
@@ -42,7 +42,7 @@ class Counted(Watched):
                 assert count <= self.store.backfills[name].parallel
 
 
-@pytest.mark.parametrize("seed", range(40 if FULL else 8))
+@pytest.mark.parametrize("seed", seeds(8, full=40))
 def test_every_fire_runs_once_while_the_job_continues(seed: int) -> None:
     world = Counted(4000 + seed, nodes=2)
     world.duration = world.rng.choice([SECOND // 4, SECOND])

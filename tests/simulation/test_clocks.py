@@ -11,7 +11,7 @@ from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Job
 from dkronpy.model.units import SECOND
 from dkronpy.planning.exclusions import pack, unpack
-from tests.conftest import FULL
+from tests.conftest import seeds
 from tests.simulation.test_scheduling import run
 from tests.simulation.world import World
 
@@ -72,7 +72,7 @@ def check(world: Clocked, names: list[str]) -> None:
             assert ("each-second", second * SECOND) in ran, second
 
 
-@pytest.mark.parametrize("seed", range(200 if FULL else 12))
+@pytest.mark.parametrize("seed", seeds(12, full=200))
 def test_a_clock_that_is_set_only_affects_the_time_it_was_wrong(seed: int) -> None:
     world = Clocked(3000 + seed)
     world.take_lead()

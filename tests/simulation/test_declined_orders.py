@@ -15,6 +15,7 @@ from dkronpy.model.units import SECOND
 from dkronpy.planning.plan import plan
 from dkronpy.planning.start_failures import IN_A_ROW, PASSED_OVER, REMEMBERED
 from dkronpy.planning.step import Step
+from tests.conftest import seeds
 from tests.simulation.test_missing_nodes import EACH_SECOND, Absences
 from tests.simulation.test_scheduling import check, quiet, run
 from tests.simulation.world import SimulatedNode
@@ -234,7 +235,7 @@ def test_a_declined_order_is_not_repeated_while_its_report_waits() -> None:
     assert len(world.starts()) == 1
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", seeds(12, full=60))
 def test_no_fire_starts_twice_whatever_happens(seed: int) -> None:
     world = Declining(seed, nodes=4, faults=True)
     world.fail_rate = 0.2

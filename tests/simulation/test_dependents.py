@@ -8,7 +8,7 @@ from dkronpy.model.dependency import Dependency, Outcome, Parent, Require
 from dkronpy.model.execution import Execution, ParentRun, Reason, State, Trigger
 from dkronpy.model.job import Job
 from dkronpy.model.units import SECOND
-from tests.conftest import FULL
+from tests.conftest import seeds
 from tests.simulation.test_scheduling import quiet, run
 from tests.simulation.world import World
 
@@ -51,7 +51,7 @@ def check_used_once(world: World, name: str, window: int, parents: int) -> None:
         assert parent.at == max(ended)
 
 
-@pytest.mark.parametrize("seed", range(60 if FULL else 8))
+@pytest.mark.parametrize("seed", seeds(8, full=60))
 def test_every_run_of_a_parent_counts_once_whatever_happens(seed: int) -> None:
     world = World(3000 + seed, nodes=1)
     world.duration = SECOND // 2

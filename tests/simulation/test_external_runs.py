@@ -14,7 +14,7 @@ from dkronpy.model.external_runs import HostReport
 from dkronpy.model.job import Job, JobStatus
 from dkronpy.model.notification import Problem
 from dkronpy.model.units import SECOND
-from tests.conftest import FULL
+from tests.conftest import seeds
 from tests.simulation.test_scheduling import owed, run
 from tests.simulation.world import World
 
@@ -248,7 +248,7 @@ def test_a_deleted_job_leaves_nothing_behind() -> None:
 
 
 @pytest.mark.parametrize("wrong", [False, True], ids=["right clocks", "wrong clocks"])
-@pytest.mark.parametrize("seed", range(300 if FULL else 10))
+@pytest.mark.parametrize("seed", seeds(10, full=300))
 def test_every_fire_has_one_outcome_and_every_run_one_record(seed: int, wrong: bool) -> None:
     """Hosts run the job at about the time of each fire, and report it early, late, repeatedly or never, while leaders
     come and go, and have clocks that are wrong and are set."""

@@ -11,6 +11,7 @@ from dkronpy.model.units import SECOND
 from dkronpy.planning.counters import uncounted
 from dkronpy.planning.targeting import automatic
 from dkronpy.planning.triggers import AT_ONCE, requests
+from tests.conftest import seeds
 from tests.simulation.world import World
 
 
@@ -46,7 +47,7 @@ def _store(world: World, request: ImportedRuns) -> None:
     world._watched(lambda board: board.imported.update(job=request))
 
 
-@pytest.mark.parametrize("seed", range(20))
+@pytest.mark.parametrize("seed", seeds(20, full=100))
 def test_each_run_is_counted_once(seed: int) -> None:
     world = World(seed)
     world.take_lead()

@@ -13,6 +13,7 @@ from dkronpy.model.parameter import Parameter
 from dkronpy.model.units import SECOND
 from dkronpy.planning.plan import plan
 from dkronpy.planning.run import MAX_EXECUTIONS
+from tests.conftest import seeds
 from tests.simulation.world import SimulatedNode, World
 
 TICK = 20 * SECOND
@@ -177,7 +178,7 @@ def test_orders_that_many_nodes_lack_need_few_commits() -> None:
     assert steps < 10
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", seeds(3, full=15))
 def test_each_failed_node_gets_its_retry_on_another(seed: int) -> None:
     world = World(seed, faults=False, nodes=4)
     world.fail_rate = 1.0

@@ -15,7 +15,7 @@ from dkronpy.planning.board import Board
 from dkronpy.planning.missing_nodes import MAX_AWAITING
 from dkronpy.planning.plan import plan
 from dkronpy.planning.step import Step
-from tests.conftest import FULL
+from tests.conftest import seeds
 from tests.simulation.test_scheduling import check, quiet, run
 from tests.simulation.world import SimulatedNode, World
 
@@ -387,7 +387,7 @@ def test_the_order_of_a_run_started_by_hand_does_not_expire() -> None:
     assert [e.state for e in world.history.values()] == [State.SUCCESS]
 
 
-@pytest.mark.parametrize("seed", range(200 if FULL else 12))
+@pytest.mark.parametrize("seed", seeds(12, full=200))
 def test_every_fire_has_one_outcome_while_nodes_come_and_go(seed: int) -> None:
     """Leaders die at any step, and nodes come and go."""
     world = Absences(4000 + seed, faults=True)

@@ -12,6 +12,7 @@ from dkronpy.model.channel import Rule
 from dkronpy.model.job import Concurrency, Job, JobStatus
 from dkronpy.model.notification import Event, Notify, Problem
 from dkronpy.model.units import HOUR, MINUTE, SECOND
+from tests.conftest import seeds
 from tests.simulation.watched import Watched
 
 
@@ -28,7 +29,7 @@ def test_a_job_that_fails_for_ten_minutes_gives_one_message_and_one_when_it_work
     assert world.received[1][1].subjects[0].outage.count == 59
 
 
-@pytest.mark.parametrize("seed", range(8))
+@pytest.mark.parametrize("seed", seeds(8, full=40))
 def test_leaders_that_die_lose_no_message_and_repeat_only_the_one_on_its_way(seed: int) -> None:
     world = Watched(seed, faults=True, nodes=2)
     world.duration = 0

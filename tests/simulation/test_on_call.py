@@ -15,6 +15,7 @@ from dkronpy.model.notification import Escalation, Notify, Occasion, Subject, Ur
 from dkronpy.model.order import Ended
 from dkronpy.model.told import Told
 from dkronpy.model.units import DAY, HOUR, MINUTE, SECOND
+from tests.conftest import seeds
 from tests.simulation.watched import Watched
 
 PAGER = "pagerduty://"
@@ -646,7 +647,7 @@ def test_what_an_earlier_release_has_told_is_not_told_again_and_its_end_is() -> 
     assert world.news() == ["sync fails", "sync works"]
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", seeds(12, full=60))
 def test_whatever_happens_people_end_up_knowing_what_is_broken(seed: int) -> None:
     world = OnCall(seed=seed, faults=True)
     rng, night = world.rng, Blackout(start=world.now + HOUR, end=world.now + 2 * HOUR)

@@ -6,9 +6,12 @@ import re
 import subprocess
 import sys
 
+import pytest
+
 from tests.support.forked import ROOT
 
 
+@pytest.mark.slow
 def test_in_two_days_only_payroll_wakes_somebody() -> None:
     command = [sys.executable, "-m", "bench.oncall_bench", "--days", "2", "--setup", "advised", "--messages"]
     program = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)

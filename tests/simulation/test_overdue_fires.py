@@ -13,11 +13,11 @@ from dkronpy.catalog.mirror import Versioned
 from dkronpy.history.contract import Query, Slice
 from dkronpy.model.calendar import Blackout, Calendar
 from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Job
-from tests.conftest import FULL
+from tests.conftest import seeds
 from tests.simulation.world import SECOND, World
 
 LATE = 10 * SECOND
-SEEDS = range(300 if FULL else 15)
+SEEDS = seeds(15, full=300)
 
 
 class Follower:

@@ -22,12 +22,12 @@ from dkronpy.replay.backups import from_backup
 from dkronpy.replay.findings import Findings, Gap, Topic
 from dkronpy.replay.period import replay
 from dkronpy.schedule import parse
-from tests.conftest import FULL
+from tests.conftest import seeds
 from tests.simulation.world import World
 from tests.support.recorded import START, backup_of, eventful, pruned
 
 HOUR = 3600 * SECOND
-SEEDS = range(100 if FULL else 6)
+SEEDS = seeds(6, full=100)
 
 
 def replayed(world: World, lines: Iterable[Line] = (), *, start: int = START, timezone: str = "UTC") -> Findings:
@@ -153,6 +153,7 @@ CHANGES: dict[str, tuple[Topic, tuple[object, str, Any]]] = {
 
 
 @pytest.mark.parametrize("name", CHANGES)
+@pytest.mark.slow
 def test_a_change_of_the_rules_is_found(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     topic, change = CHANGES[name]
 
@@ -227,6 +228,7 @@ def test_a_clock_that_was_ahead_is_no_difference() -> None:
     assert (findings.deviations, list(findings.gaps[Gap.CLOCK])) == ([], ["tick"])
 
 
+@pytest.mark.slow
 def test_fires_that_share_a_record_are_counted(monkeypatch: pytest.MonkeyPatch) -> None:
     world = World(0, faults=False)
     world.take_lead()

@@ -13,6 +13,7 @@ from dkronpy.model.notification import Problem
 from dkronpy.model.units import SECOND
 from dkronpy.planning.node_limits import MEETING
 from dkronpy.planning.step import Step
+from tests.conftest import seeds
 from tests.simulation.test_missing_nodes import EACH_SECOND, Absences
 from tests.simulation.test_scheduling import check, quiet, run
 
@@ -59,7 +60,7 @@ def started(*limits: Limits) -> Reserved:
     return world
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", seeds(4, full=20))
 def test_each_team_gets_its_own_node_whichever_server_leads(seed: int) -> None:
     world = Reserved(A, B, seed=seed, faults=True)
     world.take_lead()

@@ -12,7 +12,7 @@ from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.job import Concurrency, Job
 from dkronpy.model.units import SECOND
 from dkronpy.planning.queued import NEWEST_ONLY
-from tests.conftest import FULL
+from tests.conftest import seeds
 from tests.simulation.test_scheduling import check, quiet, run
 from tests.simulation.world import World
 
@@ -55,7 +55,7 @@ class Watched(World):
                 assert count <= most.get(job.concurrency, job.queue_limit), f"{count} fires of {name} wait"
 
 
-@pytest.mark.parametrize("seed", range(60 if FULL else 10))
+@pytest.mark.parametrize("seed", seeds(10, full=60))
 def test_limits_hold_and_every_fire_has_one_outcome(seed: int) -> None:
     world = Watched(2000 + seed, nodes=2)
     world.duration = world.rng.choice([SECOND // 2, 2 * SECOND])

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from dkronpy.model.execution import Execution, Obstacle, Reason, State, Trigger
 from dkronpy.model.job import Catchup, Concurrency, Job, JobState
 from dkronpy.model.notification import Problem
-from tests.conftest import FULL
+from tests.conftest import seeds
 from tests.simulation.test_backfills import done, wanted
 from tests.simulation.test_notifications import HOUR, MINUTE, Watched
 from tests.simulation.test_scheduling import check, quiet, run
@@ -23,7 +23,7 @@ def switch(world: World, name: str, *, shadow: bool) -> None:
     world.put(replace(world.store.jobs[name], shadow=shadow))
 
 
-@pytest.mark.parametrize("seed", range(40 if FULL else 6))
+@pytest.mark.parametrize("seed", seeds(6, full=40))
 def test_each_fire_runs_or_is_a_shadows_by_the_definition_of_its_time(seed: int) -> None:
     world = World(5000 + seed, nodes=2)
     world.duration = SECOND // 2

@@ -15,7 +15,7 @@ from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Job, Schedule
 from dkronpy.model.parameter import Parameter
 from dkronpy.model.units import SECOND
 from dkronpy.planning.step import Step
-from tests.conftest import FULL
+from tests.conftest import seeds
 from tests.simulation.test_scheduling import quiet, run
 from tests.simulation.world import World
 
@@ -120,7 +120,7 @@ def test_triggers_survive_a_leader_dying_at_any_step() -> None:
             assert not world.store.kills
 
 
-@pytest.mark.parametrize("seed", range(100 if FULL else 8))
+@pytest.mark.parametrize("seed", seeds(8, full=100))
 def test_no_trigger_is_lost_or_runs_twice(seed: int) -> None:
     world = World(3000 + seed, nodes=2)
     world.duration = SECOND

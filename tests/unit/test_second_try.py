@@ -71,6 +71,7 @@ def test_five_timeouts_get_a_second_try(second_try):
         pytest.param(TIMES_OUT, "unit", id="a timeout in a unit test"),
     ],
 )
+@pytest.mark.slow
 def test_other_failures_get_none(second_try, tests, folder):
     assert second_try(tests, folder) is None
 

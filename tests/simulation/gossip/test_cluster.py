@@ -11,7 +11,7 @@ from dkronpy.gossip.context import LeaveDone, NameLost, QueryAcked, QueryAnswere
 from dkronpy.gossip.profile import LAN, LOCAL, WAN, Profile
 from dkronpy.model.member import MemberStatus
 from dkronpy.model.units import SECOND
-from tests.conftest import FULL
+from tests.conftest import FULL, seeds
 from tests.simulation.gossip.network import MS, Network, SimNode
 
 ALIVE, FAILED, LEFT = MemberStatus.ALIVE, MemberStatus.FAILED, MemberStatus.LEFT
@@ -36,6 +36,7 @@ def settled(network: Network, count: int) -> list[SimNode]:
 
 
 @pytest.mark.timeout(1800)
+@pytest.mark.slow
 def test_a_hundred_nodes_on_a_network_that_loses_five_percent() -> None:
     """The nodes find each other. None fails for a minute, although each misses ten packets and one direct probe in ten
     goes unanswered. Then five die at once, and the others agree on which ones, in the time that memberlist's constants
@@ -65,6 +66,7 @@ def test_every_profile_detects_dead_nodes(profile: Profile, slowest: int) -> Non
     assert network.run(slowest * SECOND, lambda: agree(nodes, FAILED, {nodes[2].name}))
 
 
+@pytest.mark.slow
 def test_a_split_cluster_heals() -> None:
     network = Network(5, loss=0.01)
     nodes = settled(network, 40)
@@ -301,7 +303,7 @@ def test_queries_only_reach_members_that_pass_the_filters() -> None:
     assert not any(isinstance(effect, QueryAnswered) for effect in asker.effects)
 
 
-@pytest.mark.parametrize("seed", range(200 if FULL else 4))
+@pytest.mark.parametrize("seed", seeds(4, full=200))
 def test_live_nodes_agree_in_the_end_whatever_happens(seed: int) -> None:
     """Nodes die, are suspended, leave and return, while the network loses packets and splits."""
     rng = random.Random(seed)

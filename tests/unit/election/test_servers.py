@@ -9,6 +9,7 @@ import pytest
 
 from dkronpy.election.claims import LEASE
 from dkronpy.store.contract import renews
+from tests.conftest import seeds
 from tests.support.memory_store import Fault
 from tests.support.virtual_time import run
 from tests.unit.election.servers import Server, Servers, now, on_virtual_time
@@ -60,7 +61,7 @@ def test_raft_soon_elects_the_current_leader() -> None:
     run(main())
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", seeds(4, full=20))
 def test_late_messages_do_not_change_the_leader(seed: int) -> None:
     async def main() -> None:
         rng = random.Random(seed)
@@ -233,7 +234,7 @@ def test_a_leader_killed_before_its_election_is_replaced_at_once() -> None:
     run(main())
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", seeds(4, full=20))
 def test_after_orderly_restarts_the_leader_is_also_elected(seed: int) -> None:
     async def main() -> None:
         rng = random.Random(seed)

@@ -48,7 +48,7 @@ from dkronpy.gossip.serf.members import TagsError, decode_tags, encode_tags
 from dkronpy.gossip.serf.serf import Clocks, Serf
 from dkronpy.model.member import MemberStatus
 from dkronpy.model.units import SECOND
-from tests.conftest import FULL
+from tests.conftest import FULL, seeds
 from tests.support.datagrams import mutated
 
 ME = Address("10.0.0.1", 8946)
@@ -510,7 +510,7 @@ def test_answers_to_pings_carry_the_coordinate() -> None:
     assert ack.payload.startswith(b"\x01\x84")
 
 
-@pytest.mark.parametrize("seed", range(50 if FULL else 3))
+@pytest.mark.parametrize("seed", seeds(3, full=50))
 def test_damaged_datagrams_do_no_harm(seed: int) -> None:
     """Damaged datagrams of all kinds only raise CodecError, and the node continues."""
     rng = random.Random(seed)

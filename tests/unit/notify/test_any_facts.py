@@ -15,6 +15,7 @@ from dkronpy.notify.facts import Facts, JobChange, JobFacts, Presence, Success
 from dkronpy.notify.mail import compose
 from dkronpy.notify.message import as_html
 from dkronpy.notify.writing import payload, write
+from tests.conftest import seeds
 from tests.support.notifying import NOW
 
 TIMES = (0, 1, NOW - 10**15, NOW - 10**9, NOW, NOW + 10**12, 2**63 - 1)
@@ -76,7 +77,7 @@ class Chance(random.Random):
         )
 
 
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", seeds(5, full=20))
 def test_every_notification_becomes_a_message(seed: int) -> None:
     chance = Chance(seed)
     for _ in range(40):

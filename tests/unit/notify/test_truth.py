@@ -15,6 +15,7 @@ from dkronpy.model.notification import Alarm, Flapping, Occasion, Problem, Subje
 from dkronpy.model.records import Drain
 from dkronpy.notify.faults import Unrepaired
 from dkronpy.notify.message import Tone, as_text
+from tests.conftest import seeds
 from tests.support.notifying import DAY, DUE, HOUR, MINUTE, NOW, World, failed, notification
 
 GONE: dict[str, Any] = {"problem": Problem.FAULT, "node": "n2", "detail": "The node n2 is gone. Check it."}
@@ -212,7 +213,7 @@ class Story:
         return subject
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", seeds(4, full=20))
 async def test_no_message_says_what_does_not_hold(seed: int) -> None:
     for number in range(150):
         story = Story(seed * 1000 + number)
