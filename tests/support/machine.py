@@ -22,14 +22,14 @@ def _roomy(folder: str) -> bool:
 MEMORY = "/dev/shm" if _roomy("/dev/shm") else None
 """A folder whose files are in memory, if there is one."""
 
-_WORK = b"x" * 400_000
-"""Takes a little less than a millisecond to process."""
-_EVERY = 0.05
+_WORK = b"x" * 3_000_000
+"""Takes a few milliseconds to process. Linux lets much shorter work run without interruption, however busy it is."""
+_EVERY = 0.1
 
 
 class Machine:
-    """The result of a measurement. `slowdown` is the elapsed time of some work divided by its processor time (1 on an
-    idle machine). `stall` is the longest delay of a wake-up in seconds."""
+    """The result of a measurement. `slowdown` is the time from when some work was due until it was done, divided by
+    its processor time (1 on an idle machine). `stall` is the longest delay of a wake-up in seconds."""
 
     def __init__(self) -> None:
         self._wall = self._processor = 0.0
@@ -48,10 +48,10 @@ class Machine:
         """Sleep briefly, then work briefly."""
         due = time.monotonic() + _EVERY
         time.sleep(_EVERY)
-        wall, processor = time.monotonic(), time.thread_time()
-        self.stall = max(self.stall, wall - due)
+        self.stall = max(self.stall, time.monotonic() - due)
+        processor = time.thread_time()
         hashlib.sha256(_WORK)
-        self._wall += time.monotonic() - wall
+        self._wall += time.monotonic() - due
         self._processor += time.thread_time() - processor
 
 
