@@ -18,7 +18,7 @@ BEFORE, AFTER = 1.0, 3.0
 """Seconds without a fault that are judged before and after it."""
 
 
-def judge_fault(cluster: Cluster, fault: Fault, name: str, seed: int) -> Verdict:
+def judge_fault(cluster: Cluster, fault: Fault, name: str, seed: int, jobs: int = 10) -> Verdict:
     """Inject a fault at a random point within a second, and judge the runs before, during and after it."""
     rng = random.Random(f"{name} {seed}")
     with measured() as machine:
@@ -32,7 +32,7 @@ def judge_fault(cluster: Cluster, fault: Fault, name: str, seed: int) -> Verdict
         except WaitTimeout:  # a second try must not hide a run that has started twice by now
             assert not cluster.judge(since, time.time(), jobs=0).doubled
             raise
-        verdict = replace(cluster.judge(since, until_), machine=machine)
+        verdict = replace(cluster.judge(since, until_, jobs), machine=machine)
     assert not verdict.missed
     assert not verdict.doubled
     assert not cluster.disagreements(since, until_)
