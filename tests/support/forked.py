@@ -186,7 +186,14 @@ def _run(connection: socket.socket) -> None:
     sys.path[1:1] = filter(None, environment.get("PYTHONPATH", "").split(os.pathsep))
     sys.argv[1:] = module[1:]
     setproctitle(" ".join(["python", "-m", *module]))
-    runpy.run_module(module[0], run_name="__main__", alter_sys=True)
+    try:
+        runpy.run_module(module[0], run_name="__main__", alter_sys=True)
+    except SystemExit as end:
+        if module[0] != "dkronpy.runner":
+            raise
+        # Unloading the agent's modules, which a real runner doesn't have, takes three times as long as its start.
+        sys.stdout.flush()
+        os._exit(end.code)
 
 
 def _enter(space: str) -> None:
