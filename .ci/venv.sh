@@ -2,7 +2,7 @@
 # For ./dkron, ./test and .ci/run, which source it with root set: virtual environments from the lock files.
 
 venv="$root/.venv"
-pythons="/usr/bin/python3.11 python3.13 python3.12 python3.11 python3" # best first
+pythons="/usr/bin/python3.11 python3.14 python3.13 python3.12 python3.11 python3" # best first
 
 die() {
     printf '%s: %s\n' "${0##*/}" "$1" >&2
