@@ -16,8 +16,9 @@ import pytest
 from dkronpy.model.order import Ended, ExecutionStatus, Grown, Key, Order, Started
 from dkronpy.node import runner_client
 from dkronpy.node.runner_client import RunnerClient
+from dkronpy.runner import libc
 from tests.support import forked
-from tests.support.waiting import waiting
+from tests.support.waiting import eventually, waiting
 
 _groups = itertools.count(1)
 
@@ -131,11 +132,11 @@ class Agent:
 @contextlib.contextmanager
 def pidfd(pid: int):
     """Yield a function that waits until this process has ended."""
-    fd = os.pidfd_open(pid)
+    fd = libc.pidfd_open(pid)
     poller = select.poll()
     poller.register(fd, select.POLLIN)
     try:
-        yield lambda: asyncio.to_thread(lambda: poller.poll(20_000) or pytest.fail(f"process {pid} does not end"))
+        yield lambda: eventually(lambda: poller.poll(0), what=f"process {pid} ends")
     finally:
         os.close(fd)
 

@@ -15,7 +15,7 @@ SCRIPTS = {
     "a link in place of the directory": "cd ..; rm -r $RUN_DIR; ln -s / $RUN_DIR",
     "a link to itself": "cd ..; rm -r $RUN_DIR; ln -s $RUN_DIR $RUN_DIR",
     "no directory of the job": "cd /; rm -r $JOB_DIR",
-    "no permission": "touch x; chmod 0 . ..",
+    "no permission": "touch x; chmod 0 .",
     "a pipe in place of the output": "rm output.txt; mkfifo output.txt",
     "a directory in place of the output": "rm output.txt; mkdir output.txt",
     "output from the left-behind": "rm output.txt; ln -s /dev/full output.txt; (sleep 0.2; echo x) &",
