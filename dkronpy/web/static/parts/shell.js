@@ -1,5 +1,5 @@
 // The frame around every view: navigation, cluster-wide notices and the current view.
-import { computed, effect, html, signal, useEffect, useRef } from '../lib.js';
+import { computed, effect, html, signal, useEffect, useLayoutEffect, useRef } from '../lib.js';
 import { may } from '../core/access.js';
 import { get, post } from '../core/api.js';
 import { connection, overview } from '../core/live.js';
@@ -121,7 +121,7 @@ function View() {
   const { component, props, key, need } = viewOf(route.value);
   const first = useRef(true);
   useWaiting(!overview.value && connection.value !== 'lost' && (!who.value || may('view')));
-  useEffect(() => {
+  useLayoutEffect(() => { // before the view can be used: later, this would take the focus from a field that is being typed in
     if (!first.current) document.getElementById('main').focus({ preventScroll: true }); // for screen readers
     first.current = false;
     scrollTo(0, 0);

@@ -1,10 +1,10 @@
 // The list of errors after saving failed, each linked to its field.
-import { html, useEffect, useRef } from '../../lib.js';
+import { html, useLayoutEffect, useRef } from '../../lib.js';
 
 /** Gets the focus after each `attempt`. `onElsewhere` opens the JSON for errors without a field in the form. */
 export function Faults({ errors, attempt, onElsewhere }) {
   const box = useRef(null);
-  useEffect(() => box.current.focus(), [attempt]);
+  useLayoutEffect(() => box.current.focus(), [attempt]);
   const lead = (path) => () => leadTo(path) || onElsewhere();
   return html`<div class="error-box" role="alert" tabindex="-1" ref=${box}>Not saved.
     <ul>${errors.map(({ field, message }) => html`<li key=${field + message}>${field

@@ -1,5 +1,5 @@
 // Editable lists in the form.
-import { html, useEffect, useRef, useState } from '../../lib.js';
+import { html, useLayoutEffect, useRef, useState } from '../../lib.js';
 import { Icon } from '../../parts/icons.js';
 import { fieldId, Input } from './field.js';
 import { listAt } from './fields.js';
@@ -14,7 +14,7 @@ export function useRows(form, path, blank) {
   const { held } = keys.current;
   while (held.length < list.length) held.push(++keys.current.last);
   held.length = list.length;
-  useEffect(() => {
+  useLayoutEffect(() => {
     if (!focus) return;
     const rows = box.current.querySelectorAll(':scope > .entry');
     const row = rows[Math.min(focus.row, rows.length - 1)];

@@ -1,5 +1,5 @@
 // After an import: stop the lines in cron, start the jobs here, and choose who hears of failures.
-import { html, useEffect, useRef, useState } from '../../lib.js';
+import { html, useLayoutEffect, useRef, useState } from '../../lib.js';
 import { href } from '../../core/router.js';
 import { attempt } from '../../parts/dialog.js';
 import { setDisabled } from '../../parts/job-actions.js';
@@ -11,7 +11,7 @@ import { atBoot, jobsInWords } from './lines.js';
 export function Imported({ lines }) {
   const [waiting, setWaiting] = useState(lines.filter(({ job }) => job.disabled));
   const verdict = useRef(null);
-  useEffect(() => verdict.current.focus(), [waiting.length > 0]); // the button that had the focus is gone
+  useLayoutEffect(() => verdict.current.focus(), [waiting.length > 0]); // the button that had the focus is gone
   const start = () => attempt(async () => {
     for (const line of waiting) {
       await setDisabled(line.job.name, false);
