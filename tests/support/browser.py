@@ -5,11 +5,10 @@ from __future__ import annotations
 import json
 import os
 import shutil
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Generator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, TypeVar
-from urllib.parse import urlsplit
 
 from selenium import webdriver
 from selenium.common.exceptions import (
@@ -37,6 +36,29 @@ const shown = (one) => (one.closest('select') ?? one).checkVisibility({visibilit
 const text = (one) => one.innerText ?? one.textContent;
 return [...document.querySelectorAll(selector)].find((one) => shown(one) && text(one).includes(containing));
 """
+_NOTE_TOASTS = """
+window.toasted = new Set();
+new MutationObserver(() => document.querySelectorAll('.toast').forEach((one) => toasted.add(one.textContent)))
+    .observe(document, {childList: true, subtree: true});
+"""
+"""A toast goes after five seconds, and a busy page may not answer the test for that long."""
+_SEEN = "return [document.body.innerText, ...(window.toasted ?? [])].join(' ')"
+_AIM = """
+const [target] = arguments;
+window.toasted?.clear();
+window.aim?.abort();
+if (target.closest('select')) return;
+const aim = (window.aim = new AbortController());
+const watch = (event) => {
+    if (!target.contains(event.target)) {
+        event.preventDefault();
+        event.stopImmediatePropagation();
+    } else if (event.type === 'click') aim.abort();
+};
+for (const type of ['mousedown', 'click']) addEventListener(type, watch, {capture: true, signal: aim.signal});
+"""
+"""Keeps clicks from all other elements until the target has got one. Options are chosen without the pointer."""
+_HIT = "const hit = window.aim?.signal.aborted ?? true; window.aim?.abort(); return hit"
 _TAKES = """
 const [address, selector, containing, done] = arguments;
 const began = address ? performance.now() : 0;
@@ -70,9 +92,11 @@ class Browser:
             "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run",
             "--disable-background-networking", "--disable-component-update", "--disable-extensions",
             "--hide-scrollbars", "--force-color-profile=srgb",
-            # These save processor time: no spinners, and fewer processes.
-            "--force-prefers-reduced-motion", "--in-process-gpu", "--enable-features=NetworkServiceInProcess2",
-            "--disable-site-isolation-trials", "--disable-features=RenderDocument,SpareRendererForSitePerProcess",
+            # The pages of the identity provider would fetch their fonts from the internet.
+            "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*, EXCLUDE localhost",
+            # These save processor time. In a single process, a page finds its scripts compiled and its fonts loaded.
+            "--single-process", "--force-prefers-reduced-motion",
+            "--disable-site-isolation-trials", "--disable-features=RenderDocument",
         ):  # fmt: skip
             options.add_argument(argument)
         options.set_capability("goog:loggingPrefs", {"browser": "ALL", "performance": "ALL"})
@@ -82,7 +106,8 @@ class Browser:
         self.driver.set_script_timeout(90)
         self.size(*WIDE)
         self._messages: list[str] = []
-        self._requests: list[str] = []
+        self.command("Network.disable", {})
+        self.command("Page.addScriptToEvaluateOnNewDocument", {"source": _NOTE_TOASTS})
 
     def close(self) -> None:
         self.driver.quit()
@@ -105,6 +130,8 @@ class Browser:
         that no element is shown as hovered."""
         self.command("Input.dispatchMouseEvent", {"type": "mouseMoved", "x": 0, "y": 0})
         self.driver.get(url)
+        if "#" in url:  # the page hears of a new `#` in a later task, and shows the old view until then
+            self.driver.execute_async_script("setTimeout(arguments[0])")
 
     def command(self, name: str, parameters: dict[str, Any]) -> Any:
         return self.driver.execute_cdp_cmd(name, parameters)
@@ -142,10 +169,26 @@ class Browser:
         return until(used, 60, f"{selector} with {containing!r} can be used")[0]
 
     def click(self, selector: str, containing: str = "") -> None:
-        self._use(selector, containing, lambda one: one.click())
+        """Click an element. If it moves away while the pointer is on its way, nothing else gets that click."""
+
+        def click(element: WebElement) -> None:
+            self.script(_AIM, element)
+            try:
+                element.click()
+            finally:
+                hit = self.script(_HIT)
+            if not hit:
+                raise ElementClickInterceptedException("the element has moved")
+
+        self._use(selector, containing, click)
 
     def fill(self, selector: str, text: str) -> None:
-        """Replace an input's text by typing, so that the page sees every key."""
+        """Replace an input's text at once, as by pasting."""
+        self.type(selector, "")
+        self.command("Input.insertText", {"text": text})
+
+    def type(self, selector: str, text: str) -> None:
+        """Replace an input's text key by key. Each key redraws the page, so use `fill` unless the keys matter."""
         self._use(selector, "", lambda one: one.send_keys(Keys.CONTROL, "a", Keys.NULL, text))
 
     def text_of(self, selector: str) -> str:
@@ -168,12 +211,12 @@ class Browser:
         ActionChains(self.driver).send_keys(getattr(Keys, key.upper())).perform()
 
     def shows(self, *texts: str, within: float = 60) -> None:
-        """Wait until the page shows all these texts."""
+        """Wait until the page shows all these texts. Toasts since the last click count, even if they have gone."""
         last = ""
 
         def look() -> bool:
             nonlocal last
-            last = self.text()
+            last = " ".join(self.script(_SEEN).split())
             return all(text in last for text in texts)
 
         try:
@@ -204,10 +247,11 @@ class Browser:
         path.write_bytes(self.driver.get_screenshot_as_png())
 
     def complaints(self) -> list[str]:
-        """Return the warnings and errors on the console since the last call."""
-        self._read()
+        """Return the warnings and errors on the console since the last call. A request to another site is among them,
+        because the page's content security policy refuses it."""
+        entries: list[dict[str, Any]] = self.driver.get_log("browser")
         found, self._messages = self._messages, []
-        return found
+        return found + [entry["message"] for entry in entries if entry["level"] in ("WARNING", "SEVERE")]
 
     def refused(self, status: int) -> int:
         """Return how many responses had this error status since the last call. The console logs each one."""
@@ -215,25 +259,19 @@ class Browser:
         self._messages = [message for message in found if f"status of {status} " not in message]
         return len(found) - len(self._messages)
 
-    def requests(self) -> list[str]:
-        """Return the requested addresses since the last call."""
-        self._read()
-        found, self._requests = self._requests, []
-        return found
-
-    def _read(self) -> None:
-        entries: list[dict[str, Any]] = self.driver.get_log("browser")
-        self._messages += [entry["message"] for entry in entries if entry["level"] in ("WARNING", "SEVERE")]
-        for entry in self.driver.get_log("performance"):
-            message = json.loads(entry["message"])["message"]
-            if message["method"] == "Network.requestWillBeSent":
-                self._requests.append(message["params"]["request"]["url"])
-
-    def strangers(self, origin: str) -> list[str]:
-        """Return the requests to other origins since the last call. `data:` and `blob:` URLs don't count."""
-        ours = urlsplit(origin).netloc
-        elsewhere = lambda url: urlsplit(url).scheme in ("http", "https", "ws", "wss") and urlsplit(url).netloc != ours  # noqa: E731
-        return [url for url in self.requests() if elsewhere(url)]
+    @contextmanager
+    def network(self) -> Generator[list[str]]:
+        """Watch the network, and let `Network` commands take effect. After the block, the list has the addresses that
+        were requested. Watching makes each page load slower, so it is off otherwise."""
+        requested: list[str] = []
+        self.driver.get_log("performance")
+        self.command("Network.enable", {})
+        try:
+            yield requested
+        finally:
+            self.command("Network.disable", {})
+        events = (json.loads(entry["message"])["message"] for entry in self.driver.get_log("performance"))
+        requested += (one["params"]["request"]["url"] for one in events if one["method"] == "Network.requestWillBeSent")
 
     def violations(self, *rules: str) -> list[str]:
         """Return what axe-core finds wrong in the current page, by the rules of WCAG and best practice or only by the

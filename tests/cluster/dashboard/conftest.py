@@ -1,4 +1,5 @@
-"""A cluster of three servers and an agent, and a browser. All tests in this folder share them."""
+"""A server, an agent and a browser, which all tests in this folder share. With --full there are three servers, and the
+browser shows one that doesn't lead."""
 
 from __future__ import annotations
 
@@ -10,6 +11,7 @@ from urllib.parse import quote
 
 import pytest
 
+from tests.conftest import FULL
 from tests.support.browser import Browser
 from tests.support.cluster import Cluster, ClusterNode
 from tests.support.packages import install
@@ -84,11 +86,6 @@ class Dashboard:
     def origin(self) -> str:
         return f"http://{self.server.host}:{self.server.port}"
 
-    def move(self, server: ClusterNode) -> None:
-        """Show the dashboard of another server from now on."""
-        assert self.browser.strangers(self.origin) == []
-        self.server = server
-
     def open(self, view: str) -> None:
         """Open a view by the part of its address after `#`."""
         self.browser.open(f"{self.origin}/ui/#{view}")
@@ -114,6 +111,12 @@ class Dashboard:
         return until(started, 60, f"{name} runs")
 
 
+def pytest_itemcollected(item: pytest.Item) -> None:
+    """A story in the browser takes hundreds of steps, which add up to minutes on a busy machine. Each step has its own
+    limit, so one that hangs still fails sooner."""
+    item.add_marker(pytest.mark.timeout(600))
+
+
 @pytest.fixture(scope="package")
 def _shared(tmp_path_factory: pytest.TempPathFactory) -> Generator[Dashboard]:
     with ExitStack() as stack:
@@ -121,22 +124,18 @@ def _shared(tmp_path_factory: pytest.TempPathFactory) -> Generator[Dashboard]:
         install(packages, "trial", PACKAGE, executors=["count=Count", "away=Away"], notifiers=["room=Room"])
         stack.enter_context(pytest.MonkeyPatch.context()).setenv("PYTHONPATH", str(packages))
         options = ["--notify-after=1s", "--encrypt=AAECAwQFBgcICQoLDA0ODw=="]
-        cluster = Cluster(tmp_path_factory.mktemp("dashboard"), agents=1, options=options)
+        cluster = Cluster(tmp_path_factory.mktemp("dashboard"), servers=3 if FULL else 1, agents=1, options=options)
         stack.callback(cluster.clean_up)
         browser = Browser()
         stack.callback(browser.close)
         cluster.start()
-        yield Dashboard(browser, cluster, cluster.follower())
+        yield Dashboard(browser, cluster, cluster.follower() if FULL else cluster.any())
 
 
 @pytest.fixture
 def dashboard(_shared: Dashboard) -> Generator[Dashboard]:
-    """Fail a test whose page logs warnings or contacts other servers. Restart nodes that earlier tests killed."""
+    """Fail a test whose page logs warnings, as it does when it tries to contact another site."""
     _shared.browser.open("about:blank")  # ends the requests of the previous test's page
-    if not all(node.alive for node in _shared.cluster.nodes):
-        _shared.cluster.start()
     _shared.browser.complaints()
-    _shared.browser.requests()
     yield _shared
     assert _shared.browser.complaints() == []
-    assert _shared.browser.strangers(_shared.origin) == []

@@ -17,7 +17,7 @@ from tests.support.browser import PHONE, WIDE, Browser
 from tests.support.processes import HOST, Agent
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.timeout(600), pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")]
+pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 
 ROOT = "r" * 24
 SIGN_IN = "sessionStorage.setItem('dkronpy.token', arguments[0])"
@@ -73,7 +73,6 @@ def guarded(dashboard: Dashboard, make_agent: Callable[..., Agent], tmp_path: Pa
     yield Guarded(dashboard.browser, agent)
     dashboard.browser.open("about:blank")
     assert dashboard.browser.complaints() == []
-    dashboard.browser.requests()
 
 
 def test_make_a_role_and_a_token_with_it(guarded: Guarded) -> None:

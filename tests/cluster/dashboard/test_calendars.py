@@ -10,7 +10,7 @@ import pytest
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.cluster.dashboard.test_forms import shows_error, unfold
 
-pytestmark = [pytest.mark.timeout(600), pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")]
+pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 
 YEAR = datetime.now(UTC).year + 1
 PARTY = f"BEGIN:VEVENT\nDTSTART:{YEAR}0301T200000Z\nDTEND:{YEAR}0301T230000Z\nSUMMARY:Party\nEND:VEVENT\n"

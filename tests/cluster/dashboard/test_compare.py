@@ -16,7 +16,7 @@ from tests.support.browser import PHONE, WIDE, Browser
 from tests.support.processes import HOST, Agent
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.timeout(600), pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")]
+pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 
 OFTEN = "*/2 * * * * *"
 PATIENT = {"window": "1h"}
@@ -62,7 +62,6 @@ def sides(dashboard: Dashboard, make_agent: Callable[..., Agent], tmp_path: Path
     browser.colours("light")
     browser.size(*WIDE)
     assert browser.complaints() == []
-    browser.requests()
 
 
 def test_see_what_differs(sides: TwoSides, tmp_path: Path) -> None:
@@ -133,10 +132,10 @@ def test_take_and_give_back(sides: TwoSides) -> None:
     browser.click("button", "Take all green")
     browser.shows("Take 2 green jobs", "tick, tock", "It is disabled in Dkron")
     assert browser.violations() == []
-    browser.requests()
-    browser.script(CLICK_TWICE)
-    browser.find(".standings a", "Here\n2", within=120)
-    assert sorted(url.split("/")[-2] for url in browser.requests() if url.endswith("/take")) == ["tick", "tock"]
+    with browser.network() as asked:
+        browser.script(CLICK_TWICE)
+        browser.find(".standings a", "Here\n2", within=120)
+    assert sorted(url.split("/")[-2] for url in asked if url.endswith("/take")) == ["tick", "tock"]
     assert [job["name"] for job in sides.old.get("/v1/jobs") if job["disabled"]] == ["tick", "tock"]
 
     browser.click("button[aria-label='Take yearly']")

@@ -10,10 +10,10 @@ from tests.cluster.dashboard.conftest import Dashboard
 from tests.cluster.dashboard.test_forms import choose, shows_error, unfold, value
 from tests.support.browser import PHONE, WIDE
 
-pytestmark = [pytest.mark.timeout(600), pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")]
+pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 
 
-@pytest.mark.parametrize(("size", "colours"), [(WIDE, "light"), (PHONE, "dark")])
+@pytest.mark.parametrize(("size", "colours"), [(WIDE, "light"), pytest.param(PHONE, "dark", marks=pytest.mark.full)])
 def test_the_form_has_the_options_of_a_package(dashboard: Dashboard, size: tuple[int, int], colours: str) -> None:
     browser, server = dashboard.browser, dashboard.server
     name = f"counts-{colours}"

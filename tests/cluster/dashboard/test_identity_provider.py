@@ -83,4 +83,3 @@ def test_people_sign_in_act_under_their_names_and_sign_out(
         browser.find("a", "Sign in with Example")
         browser.open("about:blank")
         browser.complaints()
-        browser.requests()

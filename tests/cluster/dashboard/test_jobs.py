@@ -82,7 +82,7 @@ def test_find_jobs_by_words_and_by_what_they_share(dashboard: Dashboard) -> None
     )
     dashboard.job("find-mail", "sendmail orders", tags={"found": "yes"}, metadata={"team": "red"}, schedule="@manually")
     dashboard.open("/jobs")
-    browser.fill('input[type="search"]', "orders GZIP")
+    browser.type('input[type="search"]', "orders GZIP")
     browser.until("document.querySelectorAll('td .name').length === 1")
     assert rows(browser) == ["find-dump"]
     browser.fill('input[type="search"]', "find-")
@@ -224,6 +224,4 @@ def test_bring_back_a_deleted_job(dashboard: Dashboard, leaderless: str) -> None
     with Client(leaderless) as client:
         assert client.job("gone")["schedule"] == "@every 1h"
     assert browser.refused(404) >= 1
-    assert browser.strangers(leaderless) == []
     browser.open("about:blank")
-    browser.requests()

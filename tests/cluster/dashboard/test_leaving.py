@@ -9,7 +9,7 @@ import pytest
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.support.browser import Browser
 
-pytestmark = [pytest.mark.timeout(600), pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")]
+pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 
 WAYS: list[Callable[[Browser], None]] = [
     lambda browser: browser.click(".nav a", "Nodes"),
@@ -18,7 +18,9 @@ WAYS: list[Callable[[Browser], None]] = [
 ]
 
 
-@pytest.mark.parametrize("view", ["/new", "/channel", "/calendar"])
+@pytest.mark.parametrize(
+    "view", ["/new", *(pytest.param(view, marks=pytest.mark.full) for view in ("/channel", "/calendar"))]
+)
 def test_leaving_a_changed_form(dashboard: Dashboard, view: str) -> None:
     browser = dashboard.browser
     dashboard.open("/groups")

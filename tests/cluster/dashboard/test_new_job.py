@@ -8,7 +8,7 @@ from tests.cluster.dashboard.conftest import Dashboard
 from tests.cluster.dashboard.test_forms import choose, shows_error, value
 from tests.support.browser import PHONE, WIDE
 
-pytestmark = [pytest.mark.timeout(600), pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")]
+pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 
 LOWEST = """
 const covers = document.querySelector('.deciding').getBoundingClientRect();
@@ -24,7 +24,7 @@ def test_four_things_are_on_the_first_screen(dashboard: Dashboard, size: tuple[i
     browser.size(*size)
     try:
         dashboard.open("/new")
-        browser.shows("any node", "1 of 4 nodes")
+        browser.shows("any node", f"1 of {len(dashboard.cluster.nodes)} nodes")
         assert max(browser.script(LOWEST)) <= 0
         assert browser.script("return document.querySelectorAll('details[open]').length") == 0
         assert browser.violations() == []
@@ -35,12 +35,12 @@ def test_four_things_are_on_the_first_screen(dashboard: Dashboard, size: tuple[i
 def test_a_name_as_people_write_it_and_one_of_several_nodes(dashboard: Dashboard) -> None:
     browser, server = dashboard.browser, dashboard.server
     dashboard.open("/new")
-    browser.fill("#field-name", "Nightly Backup")
+    browser.type("#field-name", "Nightly Backup")
     browser.find("#field-name-help", "nightly-backup")
     browser.fill("#field-executor_config-command", "true")
-    browser.shows("1 of 4 nodes")
+    browser.shows(f"1 of {len(dashboard.cluster.nodes)} nodes")
     choose(browser, "select[aria-label=Nodes]", "dkron_server=true")
-    browser.shows("1 of 3 with dkron_server=true")
+    browser.shows(f"1 of {len(dashboard.cluster.servers)} with dkron_server=true")
     browser.click("button", "Create")
     browser.shows("nightly-backup was created.")
     made = server.call("GET", "/v1/jobs/nightly-backup")
@@ -71,7 +71,7 @@ def test_a_schedule_is_clicked_together(dashboard: Dashboard) -> None:
         ("30 2 * * SUN,3", "days"), ("30 2 31 * *", "monthly"), ("30 2 1 * MON", ""),
         ("30 2,4 * * *", ""), ("H H * * *", ""),
     ):  # fmt: skip
-        browser.fill("#field-schedule", text)
+        browser.type("#field-schedule", text)
         browser.until(f"document.querySelector('[aria-label=\"How often\"]').value === '{shown}'")
         assert value(browser, "#field-schedule") == text, "what is typed stays"
     browser.refused(400)  # previews of unfinished input

@@ -10,6 +10,7 @@ import pytest
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.cluster.dashboard.test_forms import choose, shows_error, value
 from tests.cluster.dashboard.test_views import COLOUR_RULES
+from tests.conftest import FULL
 from tests.support.browser import PHONE, WIDE, Browser
 from tests.support.processes import HOST, Agent
 from tests.support.receiver import receiver
@@ -57,12 +58,13 @@ def silences(dashboard: Dashboard) -> list[Any]:
 
 
 def check_looks(browser: Browser) -> None:
-    """Check that the page is accessible in both colour schemes, and fits on a phone."""
+    """Check that the page is accessible and fits on a phone. With --full, check its dark colours too."""
     assert browser.violations() == []
     browser.colours("dark")
     browser.size(*PHONE)
     try:
-        assert browser.violations(*COLOUR_RULES) == []
+        if FULL:
+            assert browser.violations(*COLOUR_RULES) == []
         assert browser.script("return document.documentElement.scrollWidth - innerWidth") <= 0
     finally:
         browser.colours("light")
@@ -90,12 +92,11 @@ def test_from_an_empty_server_to_slack_in_two_clicks(dashboard: Dashboard, make_
     channel = agent.get("/v1/channels/ops")
     assert (channel["type"], channel["default"]) == ("slack", True)
     browser.open("about:blank")
-    browser.requests()  # they went to a server of their own
 
 
 @pytest.mark.parametrize(
     ("kind", "secret", "address"),
-    [("pagerduty", "key", "server"), ("ntfy", "token", "url")],
+    [("pagerduty", "key", "server"), pytest.param("ntfy", "token", "url", marks=pytest.mark.full)],
 )
 def test_a_service_keeps_its_secret_when_the_channel_is_edited(
     on_call: Dashboard, kind: str, secret: str, address: str

@@ -36,7 +36,6 @@ def server(dashboard: Dashboard, make_agent: Callable[..., Agent]) -> Generator[
     browser = dashboard.browser
     browser.size(*WIDE)
     browser.open("about:blank")
-    assert browser.strangers(f"http://{HOST}:{agent.port}") == []
     assert browser.complaints() == []
 
 

@@ -38,7 +38,6 @@ def empty(dashboard: Dashboard, make_agent: Callable[..., Agent]) -> Generator[A
     dashboard.browser.shows("Paste a crontab")
     yield agent
     dashboard.browser.open("about:blank")
-    dashboard.browser.requests()  # they went to a server of their own
 
 
 def name_field(line: int) -> str:

@@ -18,7 +18,7 @@ from tests.support.cluster import Cluster, ClusterNode
 from tests.support.forked import ROOT
 from tests.support.mail_server import HOST, mail_server
 
-pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver")
+pytestmark = [pytest.mark.full, pytest.mark.needs("chromium-headless-shell", "chromedriver")]
 
 AT_REST = "!document.querySelector('.loading, .stale, [aria-busy=true]')"
 

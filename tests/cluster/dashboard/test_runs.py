@@ -227,4 +227,4 @@ def test_states_of_checks_and_jobs(dashboard: Dashboard) -> None:
     dashboard.open("/jobs/check-off")
     browser.shows("Disabled")
     assert browser.text_of(".heading").lower().count("disabled") == 1
-    dashboard.server.call("DELETE", "/v1/jobs/check-away")
+    dashboard.delete("check-away")

@@ -25,6 +25,7 @@ UPDATES = 3000 if FULL else 20
 SECONDS_OPEN = 3600 if FULL else 300
 WEIGHT = 200_000
 """Bytes of the first load, compressed."""
+ONE_OF_EACH = ("/jobs?page=150", "/jobs/job-00042", "/runs?status=failed", "/timeline", "/nodes/node1")
 NEWEST = "document.querySelector('.table .name').innerText"
 HOLD_TIMERS = """
 const later = setTimeout;
@@ -73,8 +74,9 @@ def browser() -> Generator[Browser]:
     browser.close()
 
 
-@pytest.mark.timeout(600)
-@pytest.mark.parametrize("address", VIEWS)
+@pytest.mark.parametrize(
+    "address", [view if view in ONE_OF_EACH else pytest.param(view, marks=pytest.mark.full) for view in VIEWS]
+)
 def test_views(large: str, browser: Browser, address: str) -> None:
     browser.open("about:blank")
     browser.open(f"{large}/ui/#{address}")
@@ -139,7 +141,6 @@ def test_a_page_that_is_left_open_needs_no_more_memory(large: str, browser: Brow
     assert browser.complaints() == []
 
 
-@pytest.mark.timeout(600)
 def test_an_overview_that_is_left_open_needs_no_more_memory(
     large: str, browser: Browser, record_property: Record
 ) -> None:

@@ -14,7 +14,7 @@ from tests.support.waiting import until
 
 __all__ = ["guarded"]
 
-pytestmark = [pytest.mark.timeout(600), pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")]
+pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 
 SELECTED = "document.getElementById(document.activeElement.getAttribute('aria-activedescendant'))?.innerText"
 OUT_OF_TIME = """
@@ -126,7 +126,7 @@ def test_save_share_rename_and_delete_a_view(dashboard: Dashboard) -> None:
     browser.find("#view-name").send_keys(Keys.CONTROL, "v")
     assert value(browser, "#view-name") == f"{dashboard.origin}/ui/{address}"[:64]
     assert browser.violations() == []
-    browser.fill("#view-name", "Last night" + Keys.ENTER)
+    browser.type("#view-name", "Last night" + Keys.ENTER)
     browser.find(".saved-views a[aria-current]", "Last night")
     assert dashboard.server.call("GET", "/v1/views") == []
 
@@ -136,7 +136,7 @@ def test_save_share_rename_and_delete_a_view(dashboard: Dashboard) -> None:
     type_keys(browser, "/last night", Keys.ENTER)
     browser.click(".saved-views button", "rename")
     browser.click("dialog .mode", "Everybody")
-    browser.fill("#view-name", "Night shift" + Keys.ENTER)
+    browser.type("#view-name", "Night shift" + Keys.ENTER)
     browser.until("[...document.querySelectorAll('.saved-views a')].map((one) => one.text).join() === 'Night shift'")
     (view,) = dashboard.server.call("GET", "/v1/views")
     assert (view["name"], view["address"]) == ("Night shift", address)

@@ -35,5 +35,4 @@ def test_a_shadow_shows_what_would_have_run_until_the_form_lets_it_run(dashboard
         browser.shows("Run now")
         until(lambda: dashboard.server.call("GET", "/v1/jobs/shade-on")["success_count"], 60, "the job runs")
     finally:
-        browser.open("about:blank")  # or the page asks for the deleted job
-        dashboard.server.call("DELETE", "/v1/jobs/shade-on")
+        dashboard.delete("shade-on")

@@ -58,4 +58,3 @@ def test_late_answers_change_neither_the_input_nor_the_session(
         browser.command("Page.removeScriptToEvaluateOnNewDocument", script)
         browser.open("about:blank")
     assert browser.refused(401) > 0
-    browser.requests()

@@ -22,4 +22,3 @@ def test_a_standby_says_so_until_it_takes_over(dashboard: Dashboard, make_agent:
     standby.post("/v1/standby/promote")
     browser.until("!document.body.innerText.includes('standing by')")
     browser.open("about:blank")
-    assert browser.strangers(f"http://{HOST}:{standby.port}") == []

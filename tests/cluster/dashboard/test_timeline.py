@@ -41,7 +41,7 @@ def night(dashboard: Dashboard) -> Generator[Dashboard]:
     until(lambda: server.call("GET", "/v1/timeline/overlaps?group=night")["total"], 60, "the lengths are known")
     yield dashboard
     dashboard.browser.size(*WIDE)
-    dashboard.open("/nowhere")
+    dashboard.browser.open("about:blank")
     for path in ("jobs/night-backup", "jobs/night-vacuum", "groups/night"):
         server.call("DELETE", f"/v1/{path}")
 

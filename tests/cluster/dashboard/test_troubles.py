@@ -52,7 +52,6 @@ def test_shows_what_needs_attention(dashboard: Dashboard, make_agent: Callable[.
     browser.shows("Status unknown")
     browser.open("about:blank")
     browser.complaints()  # while the server was stopped
-    browser.requests()
 
 
 def test_states_say_what_happened(dashboard: Dashboard) -> None:

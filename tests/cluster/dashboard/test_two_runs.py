@@ -90,7 +90,7 @@ def test_compare_a_failed_run_with_the_last_good_one(dashboard: Dashboard) -> No
     browser.click("a.pick", "Compare")
     browser.shows("Exit code 0 3")
     assert browser.script("return location.hash") == f"#/jobs/two/compare/{failed['id']}?with={good['id']}"
-    server.call("DELETE", "/v1/jobs/two")
+    dashboard.delete("two")
     server.call("DELETE", "/v1/secrets/two-password")
 
 
@@ -119,7 +119,7 @@ def test_a_comparison_says_what_it_lacks(dashboard: Dashboard) -> None:
     assert len(changed_lines(browser, "after")) == 300
     browser.click("button", "Show 200 of")
     browser.until("document.querySelectorAll('.outputs .after').length === 500")
-    server.call("DELETE", "/v1/jobs/lacking")
+    dashboard.delete("lacking")
 
 
 def test_what_counts_as_a_difference(dashboard: Dashboard) -> None:

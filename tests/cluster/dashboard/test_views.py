@@ -86,17 +86,28 @@ def views(dashboard: Dashboard) -> dict[str, str]:
     }
 
 
-def test_all_views_in_light_and_dark(filled: Dashboard, dashboard: Dashboard) -> None:
-    browser = dashboard.browser
+@pytest.mark.parametrize(
+    ("scheme", "rules", "only"),
+    [
+        pytest.param("light", (), None, id="light"),
+        pytest.param("dark", COLOUR_RULES, ("/", "/jobs/view-good", "/edit/view-bad"), id="some in dark"),
+        pytest.param("dark", COLOUR_RULES, None, id="dark", marks=pytest.mark.full),
+    ],
+)
+def test_the_views_are_accessible(
+    filled: Dashboard, dashboard: Dashboard, scheme: str, rules: tuple[str, ...], only: tuple[str, ...] | None
+) -> None:
+    browser, texts = dashboard.browser, views(filled)
     found: dict[str, list[str]] = {}
-    for address, text in views(filled).items():
-        dashboard.open(address)
-        for scheme, rules in (("light", ()), ("dark", COLOUR_RULES)):
-            browser.colours(scheme)
-            browser.shows(text)
+    browser.colours(scheme)
+    try:
+        for address in only or texts:
+            dashboard.open(address)
+            browser.shows(texts[address])
             if violations := browser.violations(*rules):
-                found[f"{address} {scheme}"] = violations
-    browser.colours("light")
+                found[address] = violations
+    finally:
+        browser.colours("light")
     assert found == {}
 
 

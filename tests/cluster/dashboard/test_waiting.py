@@ -29,14 +29,16 @@ def test_the_frame_needs_no_module(dashboard: Dashboard) -> None:
     dashboard.open("/nowhere")
     browser.click('select option[value="dark"]')
     browser.open("about:blank")
-    browser.command("Network.setBlockedURLs", {"urls": ["*/main.js", "*/styles.css"]})
-    try:
-        dashboard.open("/")
-        browser.find(".starting .loading", "Loading…")
-        assert browser.script("return getComputedStyle(document.documentElement).backgroundColor") == "rgb(20, 23, 28)"
-    finally:
-        browser.command("Network.setBlockedURLs", {"urls": []})
-        browser.script("localStorage.removeItem('dkronpy.theme')")
+    with browser.network():
+        browser.command("Network.setBlockedURLs", {"urls": ["*/main.js", "*/styles.css"]})
+        try:
+            dashboard.open("/")
+            browser.find(".starting .loading", "Loading…")
+            background = browser.script("return getComputedStyle(document.documentElement).backgroundColor")
+            assert background == "rgb(20, 23, 28)"
+        finally:
+            browser.command("Network.setBlockedURLs", {"urls": []})
+            browser.script("localStorage.removeItem('dkronpy.theme')")
 
 
 def test_a_view_shows_that_it_waits(dashboard: Dashboard) -> None:
@@ -103,4 +105,3 @@ def test_solved_errors_go(dashboard: Dashboard, make_agent: Callable[..., Agent]
     browser.shows("No calendars yet.")
     browser.open("about:blank")
     browser.complaints()  # while the server was stopped
-    browser.requests()

@@ -6,7 +6,7 @@ import pytest
 
 from tests.cluster.dashboard.conftest import Dashboard
 
-pytestmark = [pytest.mark.timeout(600), pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")]
+pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 
 
 def test_a_changed_schedule(dashboard: Dashboard) -> None:

@@ -46,16 +46,16 @@ def test_the_answer_is_about_the_time_that_was_asked(dashboard: Dashboard) -> No
     browser.shows(f"{first.day} {first:%b}, 02:30:07 UTC: it will run on")
     ask(dashboard, day, "15:22")
     browser.shows("Not due", f"{day.day} {day:%b}, 15:22 UTC: no run is due.", "“At 02:30:07” in UTC")
-    browser.command("Network.enable", {})
     slow = {"offline": False, "latency": 1500, "downloadThroughput": -1, "uploadThroughput": -1}
-    browser.command("Network.emulateNetworkConditions", slow)
-    try:
-        ask(dashboard, day, "0230")
-        browser.shows("Looking it up…")
-        assert "15:22 UTC" not in browser.text()
-        browser.shows("Will run", f"{day.day} {day:%b}, 02:30:07 UTC: it will run on")
-    finally:
-        browser.command("Network.emulateNetworkConditions", {**slow, "latency": 0})
+    with browser.network():
+        browser.command("Network.emulateNetworkConditions", slow)
+        try:
+            ask(dashboard, day, "0230")
+            browser.shows("Looking it up…")
+            assert "15:22 UTC" not in browser.text()
+            browser.shows("Will run", f"{day.day} {day:%b}, 02:30:07 UTC: it will run on")
+        finally:
+            browser.command("Network.emulateNetworkConditions", {**slow, "latency": 0})
     assert browser.script("return document.querySelector('#explain-time').value") == "02:30"
     ask(dashboard, day, "half past two")
     browser.shows("Write the time as 02:30.")

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import json
 import re
+from collections.abc import Generator
+from contextlib import ExitStack
+from pathlib import Path
 
 import pytest
 
 from tests.cluster.dashboard.conftest import Dashboard
+from tests.support.cluster import Cluster
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
@@ -15,8 +19,20 @@ pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.j
 COUNTING = "i=0; while [ $i -lt 20000 ]; do i=$((i+1)); echo line $i; sleep 0.05; done"
 
 
-def test_watch_a_run_through_a_failover_then_kill_it(dashboard: Dashboard) -> None:
-    browser, cluster = dashboard.browser, dashboard.cluster
+@pytest.fixture
+def follower(dashboard: Dashboard, tmp_path: Path) -> Generator[Dashboard]:
+    """The dashboard of one of three servers, which doesn't lead."""
+    with ExitStack() as stack:
+        cluster = Cluster(tmp_path, agents=1)
+        stack.callback(cluster.clean_up)
+        cluster.start()
+        own = Dashboard(dashboard.browser, cluster, cluster.follower())
+        yield own
+        own.browser.open("about:blank")
+
+
+def test_watch_a_run_through_a_failover_then_kill_it(follower: Dashboard) -> None:
+    dashboard, browser, cluster = follower, follower.browser, follower.cluster
     dashboard.open("/new")
     browser.fill("#field-name", "made-here")
     browser.fill("#field-schedule", "0 30 2 * * *")
@@ -33,7 +49,7 @@ def test_watch_a_run_through_a_failover_then_kill_it(dashboard: Dashboard) -> No
     # Don't kill the server whose dashboard is open. The leader may have changed.
     while (leader := cluster.wait_for_leader()) is dashboard.server:
         view = browser.script("return location.hash.slice(1)")
-        dashboard.move(cluster.follower())
+        dashboard.server = cluster.follower()
         dashboard.open(view)
         browser.shows("line ", "live")
     leader.kill()
@@ -50,7 +66,6 @@ def test_watch_a_run_through_a_failover_then_kill_it(dashboard: Dashboard) -> No
     browser.shows("Killed", "complete", within=60)
     browser.click('dd a[href*="explain"]')
     browser.shows("Explanation", "killed")
-    cluster.start()
 
 
 def last_line(dashboard: Dashboard) -> int:
