@@ -51,8 +51,9 @@ class Scene:
         self._await_runs()
 
     def _skip(self) -> None:
-        """Go on to the part of the next minute in which cron can be switched."""
-        then = self.cron.now() // MINUTE * MINUTE + MINUTE
+        """Go on to the part of the next minute in which cron can be switched. A minute that has only just begun
+        counts as the next one, because neither side may have started its fires yet."""
+        then = (self.cron.now() - 5 * SECOND) // MINUTE * MINUTE + MINUTE
         if self._skipping:
             self.cron.skip_to(then + 10 * SECOND)
         until(lambda: self.cron.now() >= then + 10 * SECOND, PATIENCE, "the next minute has come")
