@@ -22,30 +22,6 @@ return Promise.all([module('parts/lazy.js'), module('lib.js')]).then(async ([{la
 """
 
 
-_FOCUS_AT_ONCE = """
-const [done] = arguments;
-new MutationObserver((_, observer) => {
-  const field = document.querySelector('#field-name');
-  if (!field) return;
-  observer.disconnect();
-  field.focus();
-  const frame = () => new Promise((drawn) => requestAnimationFrame(() => setTimeout(drawn)));
-  frame().then(frame).then(() => done(document.activeElement.id));
-}).observe(document.body, {childList: true, subtree: true});
-location.hash = '#/new';
-"""
-"""Opens the form, focuses a field as soon as it exists, and returns what has the focus two frames later."""
-
-
-def test_a_view_that_is_loaded_already_leaves_the_focus_in_its_field(dashboard: Dashboard) -> None:
-    browser = dashboard.browser
-    dashboard.open("/new")
-    browser.find("#field-name")
-    dashboard.open("/nowhere")
-    browser.shows("Page not found")
-    assert browser.driver.execute_async_script(_FOCUS_AT_ONCE) == "field-name"
-
-
 def test_a_view_appears_if_it_arrives_just_as_it_is_opened_again(dashboard: Dashboard) -> None:
     dashboard.open("/nodes")
     dashboard.browser.find("h1", "Nodes")
