@@ -31,8 +31,9 @@ bring_pip() { # DIR
 }
 
 # Builds without isolation, or pip would fetch the build tools of source packages without looking at a hash.
+# Compiles nothing, because pip would do that on one core.
 install_locked() { # DIR LOCK_FILE
-    "$1/bin/python" -m pip install --quiet --require-hashes --no-deps --no-build-isolation -r "$root/$2"
+    "$1/bin/python" -m pip install --quiet --no-compile --require-hashes --no-deps --no-build-isolation -r "$root/$2"
 }
 
 # Makes a new environment in DIR, over whatever is there.
@@ -78,7 +79,7 @@ fill_venv() { # LOCK_FILE...
         install_locked "$venv" "$lock" || return
     done
     # Compiled now, because those who run dkron may not write here, and would compile it each time.
-    "$venv/bin/python" -m compileall -q -j 0 "$root/dkronpy" || return
+    "$venv/bin/python" -m compileall -q -j 0 "$root/dkronpy" "$site" || return
     printf '#!/bin/sh\nexec "%s" -P -m dkronpy "$@"\n' "$venv/bin/python" >"$venv/bin/dkron" &&
         chmod +x "$venv/bin/dkron" &&
         venv_key "$@" >"$venv/stamp.new" &&
