@@ -7,7 +7,7 @@ import gc
 import os
 import signal
 import sys
-from collections.abc import Generator
+from collections.abc import Generator, Iterable
 from typing import Any
 
 import aiohttp
@@ -58,6 +58,13 @@ if not FULL:
 def seeds(count: int, *, full: int) -> range:
     """Return the seeds of a simulation: `count` of them, `full` with `--full`, and two with `--quick`."""
     return range(full if FULL else 2 if QUICK else count)
+
+
+def sample(values: Iterable[Any], *always: Any) -> list[Any]:
+    """Return the values as parameters of a test. Those that aren't in `always` run only with `--full`."""
+    values = list(values)
+    assert all(value in values for value in always), f"{always} are not all among {values}"
+    return [value if value in always else pytest.param(value, marks=pytest.mark.full) for value in values]
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)

@@ -12,6 +12,7 @@ import gc
 import importlib
 import json
 import os
+import pkgutil
 import runpy
 import select
 import signal
@@ -34,14 +35,14 @@ from dkronpy.runner.shell import inherited
 ROOT = Path(__file__).resolve().parents[2]
 _IMPORTED = (
     "dkronpy.agent",
-    "dkronpy.cli.agent",
-    "dkronpy.cli.main",
     "dkronpy.history.sqlite.history",
     "dkronpy.history.store.history",
     "dkronpy.runner.__main__",
     "dkronpy.store.embedded.store",
     "dkronpy.store.etcd.store",
 )
+_IMPORTED_PACKAGES = ("dkronpy.cli", "dkronpy.importing", "dkronpy.notify.kinds")
+"""Packages whose modules are all imported, although a real process loads each only when it needs it."""
 
 _addresses: dict[str, str] = {}
 """The sockets of the processes that fork, by the library that they load. Their forks know them, too."""
@@ -150,6 +151,9 @@ def _serve(descriptor: int, library: str) -> None:
     setproctitle("forks the agents of tests")  # the first title must be set before the environment changes
     for name in _IMPORTED:
         importlib.import_module(name)
+    for package in _IMPORTED_PACKAGES:
+        for module in pkgutil.iter_modules(importlib.import_module(package).__path__):
+            importlib.import_module(f"{package}.{module.name}")
     for name in found._OWN:
         found.find(name)
     runner_client._start_runner = start_runner
@@ -189,10 +193,13 @@ def _run(connection: socket.socket) -> None:
     try:
         runpy.run_module(module[0], run_name="__main__", alter_sys=True)
     except SystemExit as end:
-        if module[0] != "dkronpy.runner":
+        if not isinstance(end.code, int):
             raise
-        # Unloading the agent's modules, which a real runner doesn't have, takes three times as long as its start.
+        # End as Python does, but don't unload the modules: that takes longer than most commands.
+        threading._shutdown()
+        atexit._run_exitfuncs()
         sys.stdout.flush()
+        sys.stderr.flush()
         os._exit(end.code)
 
 

@@ -40,6 +40,7 @@ from dkronpy.model.records import (
     TriggerRecord,
 )
 from dkronpy.store.contract import Put, Store
+from tests.conftest import sample
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryStore
 from tests.support.stores import STORES
@@ -151,7 +152,7 @@ async def held(store: Store) -> dict[str, bytes]:
     return {entry.key: entry.value for entry in (await store.list("dkron/", limit=WHOLE)).entries}
 
 
-@pytest.mark.parametrize("source", STORES)
+@pytest.mark.parametrize("source", sample(STORES, "sqlite", "memory", "etcd"))
 async def test_backup_and_restore_between_all_stores(tmp_path: Path, source: str) -> None:
     path, back = tmp_path / "backup", tmp_path / "back"
     async with opened(source, tmp_path / "one") as (store, history):
@@ -238,7 +239,7 @@ async def test_long_outputs(tmp_path: Path) -> None:
 
 
 @pytest.mark.timeout(300)  # DynamoDB Local is slow on a busy machine
-@pytest.mark.parametrize("kind", [kind for kind in STORES if kind != "sqlite"])
+@pytest.mark.parametrize("kind", sample([kind for kind in STORES if kind != "sqlite"], "memory", "etcd", "redis"))
 async def test_a_backup_is_consistent_while_servers_write(tmp_path: Path, kind: str) -> None:
     """Two writers keep setting all keys of a set to the same number, in one commit."""
     sets = {name: [f"{KEYS.root}edits/{name}/{n:03}" for n in range(25)] for name in ("a", "b", "z")}

@@ -8,6 +8,7 @@ and the real controller of Jobs. In both cases, a stand-in runs the containers (
 from __future__ import annotations
 
 import asyncio
+import os
 import signal
 import sys
 from collections.abc import AsyncIterator, Iterator
@@ -85,7 +86,7 @@ async def start(cluster: Kubernetes, kubelet: Kubelet, network: Proxy, tmp_path:
     account = tmp_path / "account"
     cluster.mount_account(account)
     host, _, port = network.address.partition(":")
-    env = {"KUBERNETES_SERVICE_HOST": host, "KUBERNETES_SERVICE_PORT": port}
+    env = {"KUBERNETES_SERVICE_HOST": host, "KUBERNETES_SERVICE_PORT": port, "SSL_CERT_FILE": os.devnull}
     started: list[Run] = []
 
     async def start(*command: str, overrides=None, **config: str) -> Run:

@@ -20,6 +20,7 @@ from dkronpy.history.server import ServerHistory
 from dkronpy.history.sqlite.history import SqliteHistory
 from dkronpy.history.store.history import StoreHistory
 from dkronpy.model.execution import Execution, OutputChunk, State
+from tests.conftest import sample
 from tests.support.databases import MariaDb, MongoDb, Postgres, fresh
 from tests.support.etcd import Etcd
 from tests.support.machine import MEMORY
@@ -180,7 +181,7 @@ def make_near(request: pytest.FixtureRequest) -> Iterator[Make]:
         yield opened
 
 
-@pytest.fixture(scope="module", params=FAR)
+@pytest.fixture(scope="module", params=sample(FAR, "replicated", "postgresql"))
 def make_far(request: pytest.FixtureRequest) -> Iterator[Make]:
     """Like `make`, for servers."""
     with making(HISTORIES[request.param]) as opened:

@@ -19,6 +19,7 @@ from dkronpy.history.sql.tables import SqlTables
 from dkronpy.history.sqlite.history import SqliteConnection, SqliteHistory, _result
 from dkronpy.history.text import Needle
 from dkronpy.model.execution import State
+from tests.conftest import seeds
 from tests.integration.history.conftest import HISTORIES, T0, InPostgres, making, piece, ran, sqlite
 from tests.support.releases import RELEASES
 
@@ -89,7 +90,7 @@ def part_of(rng: random.Random, output: bytes) -> str:
     return output[start : start + rng.randrange(1, 7)].decode(errors="ignore") or "Error"
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", seeds(1, full=10))
 async def test_finds_what_a_plain_search_finds(history: History, seed: int) -> None:
     """After many runs come small changes: new runs, old ones, more output, and results that come after their output."""
     rng = random.Random(seed)

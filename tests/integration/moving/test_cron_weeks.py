@@ -157,7 +157,7 @@ class Beside(World):
 @pytest.mark.parametrize(
     ("change", "days_before", "days_taken"),
     [
-        pytest.param(SPRING, 0, 0, id="spring"),
+        pytest.param(SPRING, 0, 0, id="spring", marks=pytest.mark.full),
         pytest.param(AUTUMN, 0, 0, id="autumn"),
         pytest.param(SPRING, 10, 7, id="three weeks in spring", marks=pytest.mark.full),
         pytest.param(AUTUMN, 10, 7, id="three weeks in autumn", marks=pytest.mark.full),

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
+from itertools import product
 from typing import Any
 
 import pytest
@@ -14,6 +15,7 @@ from msgspec.structs import replace
 from dkronpy.model.notification import Flapping, Subject
 from dkronpy.notify.http import NotSent
 from dkronpy.notify.shortening import SHORTENED
+from tests.conftest import sample
 from tests.support.notifying import DUE, NOW, World, failed, notification
 from tests.support.receiver import Received, Receiver, receiver
 from tests.support.services import CHATS, objects
@@ -78,8 +80,9 @@ async def test_a_recovery_looks_different(server: Receiver, kind: str, bad: str,
 
 
 @every_chat
-@pytest.mark.parametrize("filler", ["x", "&<", "😀"])
-@pytest.mark.parametrize("jobs", [1, 100])
+@pytest.mark.parametrize(
+    ("filler", "jobs"), sample(product(["x", "&<", "😀"], [1, 100]), ("x", 1), ("&<", 1), ("😀", 1), ("&<", 100))
+)
 async def test_a_long_message_keeps_its_subject_the_end_of_the_output_and_its_links(
     server: Receiver, kind: str, filler: str, jobs: int
 ) -> None:

@@ -28,6 +28,7 @@ from tests.integration.reports.test_reporter import JOB, Bench, ended, running
 from tests.support.fluentd import fluentd
 from tests.support.mail_server import mail_server
 from tests.support.receiver import receiver
+from tests.support.waiting import eventually
 
 SECOND = 10**9
 NOON = 1_797_768_000 * SECOND
@@ -416,12 +417,12 @@ async def test_the_next_leader_leaves_output_alone_that_is_kept_elsewhere(tmp_pa
     async with running(Bench([execution], job, data_dir=tmp_path)) as bench:
         await bench.output(execution, b"hello")
         bench.reporter.add([execution])
-        await bench.until(lambda: bench.reported)
+        await eventually(lambda: bench.reported)
         (path,) = (tmp_path / "logs").iterdir()
         assert path.read_bytes() == b"hello"
         path.unlink()
         bench.reported.clear()
         bench.reporter.add([execution])
-        await bench.until(lambda: bench.reported)
+        await eventually(lambda: bench.reported)
         assert not path.exists()
         assert (await bench.history.output(*execution.key)).data == str(path).encode()

@@ -11,7 +11,7 @@ from dkronpy.node import runner_client
 from dkronpy.runner.child import module_command
 from tests.integration.runner.conftest import Agent
 
-LIMIT = 200
+LIMIT = 80
 
 pytestmark = pytest.mark.own_interpreter
 

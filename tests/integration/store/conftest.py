@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from dkronpy.store.contract import StoreAccess
+from tests.conftest import sample
 from tests.support.servers import CALM
 from tests.support.stores import LOWEST, STORES, on
 
@@ -30,7 +31,7 @@ def calm() -> Generator[None]:
 CONFORMING = STORES | {name: on(kind) for name, kind in LOWEST.items()}
 
 
-@pytest.fixture(params=CONFORMING)
+@pytest.fixture(params=sample(CONFORMING, *STORES))
 def connect(request: pytest.FixtureRequest, tmp_path: Path) -> Callable[[], Store]:
     """Return a function that creates unopened connections to one store, which is empty at first."""
     return CONFORMING[request.param](tmp_path)

@@ -25,6 +25,7 @@ from dkronpy.store.contract import (
     TooLarge,
     Unavailable,
 )
+from tests.conftest import FULL
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -348,7 +349,10 @@ class TestList:
 
     # ZooKeeper's client uses `random` in a thread of its own, which Hypothesis takes for a part of its strategies.
     @pytest.mark.filterwarnings("ignore:Do not use the `random` module inside strategies")
-    @settings(max_examples=60, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow])
+    @settings(
+        max_examples=200 if FULL else 15,
+        suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow],
+    )
     @given(
         keys=st.sets(st.text(st.characters(exclude_categories=["Cs"]), min_size=1, max_size=4), max_size=30),
         prefix=st.text(st.sampled_from(["a", "\x00", "\ud7ff", "\ue000", "\U0010fffe", LARGEST]), max_size=3),

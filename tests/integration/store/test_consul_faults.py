@@ -30,6 +30,7 @@ from dkronpy.store.contract import (
     StoreFull,
     Unavailable,
 )
+from tests.conftest import sample
 from tests.support.consul import Consul, relay, running_cluster
 from tests.support.machine import measured
 from tests.support.proxy import Proxy
@@ -246,7 +247,7 @@ class TestCluster:
         with running_cluster(tmp_path, 3) as members:
             yield members
 
-    @pytest.mark.parametrize("how", ["killed", "hangs"])
+    @pytest.mark.parametrize("how", sample(["killed", "hangs"], "hangs"))
     async def test_survives_losing_the_leader(self, cluster: Sequence[Consul], how: str) -> None:
         leader = cluster[0].call("GET", "status/leader")
         members = sorted(cluster, key=lambda member: member.server != leader)

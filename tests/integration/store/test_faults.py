@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from dkronpy.store.contract import Conflict, Guard, OutcomeUnknown, Put, StoreError, Unavailable
+from tests.conftest import sample
 from tests.support.machine import measured
 from tests.support.proxy import Proxy
 from tests.support.store_faults import WITHIN, Follower, Writers, opened, soon
@@ -36,6 +37,12 @@ def server(running: StoreServer) -> StoreServer:
     return running
 
 
+def on_servers(*always: str) -> pytest.MarkDecorator:
+    """Try a fault on these servers, and on the others only with `--full`."""
+    return pytest.mark.parametrize("running", sample(SERVERS, *always), indirect=True)
+
+
+@on_servers("etcd", "redis")
 @pytest.mark.timeout(300)  # a Java server that starts three times may take that long on a busy machine
 async def test_the_server_is_killed_and_restarted(server: StoreServer) -> None:
     async with opened(server.store(timeout=server.quick)) as store, opened(server.store()) as other:
@@ -56,6 +63,7 @@ async def test_the_server_is_killed_and_restarted(server: StoreServer) -> None:
         await follower.stop()
 
 
+@on_servers("etcd", "consul", "zookeeper")
 async def test_the_server_hangs(server: StoreServer) -> None:
     async with opened(server.store(timeout=server.quick)) as store:
         follower, writers = await Follower.of(store), Writers(store)

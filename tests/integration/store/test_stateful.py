@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule, run_state_machine_as_test
 
 from dkronpy.store.contract import Conflict, Delete, Entry, Event, Guard, Put
+from tests.conftest import sample
 from tests.support.stores import STORES
 
 if TYPE_CHECKING:
@@ -173,7 +174,7 @@ def _order(event: Event) -> tuple[int, str]:
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("name", STORES)
+@pytest.mark.parametrize("name", sample(STORES, "sqlite", "memory", "etcd", "redis"))
 def test_behaves_like_a_dictionary(name: str) -> None:
     class Machine(StoreMachine):
         kind = name

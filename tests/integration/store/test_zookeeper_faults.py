@@ -302,10 +302,12 @@ class TestEnsemble:
     async def test_survives_killing_the_leader(self, members: Sequence[ZooKeeper]) -> None:
         await self.fail_leader(members, pause=False)
 
+    @pytest.mark.full
     async def test_survives_a_hanging_leader(self, tmp_path: Path) -> None:
         with running_ensemble(tmp_path, 3, patience=4) as members:
             await self.fail_leader(members, pause=True)
 
+    @pytest.mark.full
     async def test_reads_at_another_member_are_up_to_date(self, members: Sequence[ZooKeeper]) -> None:
         async with connected(members[0].address) as store, connected(members[1].address) as other:
             for n in range(100):
@@ -332,6 +334,7 @@ class TestEnsemble:
             assert entry == Entry("a", b"", revision)
             assert page.revision == revision
 
+    @pytest.mark.full
     async def test_fails_without_a_majority(self, members: Sequence[ZooKeeper]) -> None:
         async with hasty(members) as store:
             for member in members[1:]:
