@@ -14,9 +14,9 @@ from tests.support.stores import SERVERS
 
 pytestmark = pytest.mark.needs("etcd")
 
-JOBS = 2
-"""Each run costs several commits. On a busy machine, DynamoDB Local can't keep up with ten jobs, and the backlog grows
-until fires leave their catch-up window."""
+JOBS = {"dynamodb": 2}
+"""The number of jobs, where it is not ten. On a busy machine DynamoDB Local can't keep up with ten, and the backlog
+grows until fires leave their catch-up window."""
 LONGEST = {"dynamodb": 2.5}
 """The longest silence (s) that is allowed, where it is not 1.5."""
 
@@ -34,8 +34,9 @@ def test_no_run_is_missed_or_doubled(
 ) -> None:
     cluster = make_cluster(store=SERVERS[name])
     cluster.start()
-    cluster.add_jobs(JOBS, tags=TAGS)
+    jobs = JOBS.get(name, 10)
+    cluster.add_jobs(jobs, tags=TAGS)
     fault = f"leader killed, another stopped; {name}"
-    verdict = judge_fault(cluster, kill_then_pause_leader, fault, seed, JOBS)
+    verdict = judge_fault(cluster, kill_then_pause_leader, fault, seed, jobs)
     table.setdefault(fault, []).append(verdict)
     assert verdict.silent_at_most(LONGEST.get(name, 1.5))
