@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import os
-import subprocess
-import sys
 from collections.abc import Callable
 from itertools import pairwise
 from pathlib import Path
@@ -12,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from dkronpy.backup.file import Run, read
+from tests.support import forked
 from tests.support.etcd import Etcd
-from tests.support.forked import ROOT
 from tests.support.mail_server import HOST, mail_server
 from tests.support.processes import Agent, Witness
 from tests.support.waiting import until
@@ -25,16 +23,7 @@ GATE = "while [ ! -e {gate} ]; do sleep 0.05; done"
 def dkron(*words: str, code: int = 0) -> str:
     """Run a command and return its output, or its errors if it fails."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("DKRON")}
-    done = subprocess.run(
-        [sys.executable, "-m", "dkronpy", *words],
-        cwd=ROOT,
-        env=environment,
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        text=True,
-        timeout=120,
-        check=False,
-    )
+    done = forked.run(["dkronpy", *words], environment)
     assert done.returncode == code, done.stdout + done.stderr
     return done.stdout or done.stderr
 

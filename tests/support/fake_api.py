@@ -63,6 +63,7 @@ def problem(status: int, detail: str, **errors: str) -> Answer:
 
 class _Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True  # or each body waits 40 ms for the client to acknowledge the headers
     fake: ClassVar[FakeServer]
 
     def _serve(self) -> None:
@@ -97,7 +98,7 @@ def serving(port: int = 0) -> Generator[FakeServer]:
         http.daemon_threads = True
         http.block_on_close = False
         fake.url = f"http://127.0.0.1:{http.server_address[1]}"
-        thread = threading.Thread(target=http.serve_forever, kwargs={"poll_interval": 0.01})
+        thread = threading.Thread(target=http.serve_forever, kwargs={"poll_interval": 0.002})
         thread.start()
         yield fake
         http.shutdown()
