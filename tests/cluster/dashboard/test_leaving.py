@@ -7,6 +7,7 @@ from collections.abc import Callable
 import pytest
 
 from tests.cluster.dashboard.conftest import Dashboard
+from tests.conftest import sample
 from tests.support.browser import Browser
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
@@ -18,9 +19,7 @@ WAYS: list[Callable[[Browser], None]] = [
 ]
 
 
-@pytest.mark.parametrize(
-    "view", ["/new", *(pytest.param(view, marks=pytest.mark.full) for view in ("/channel", "/calendar"))]
-)
+@pytest.mark.parametrize("view", sample(["/new", "/channel", "/calendar"], "/new"))
 def test_leaving_a_changed_form(dashboard: Dashboard, view: str) -> None:
     browser = dashboard.browser
     dashboard.open("/groups")

@@ -1,6 +1,6 @@
 """The dashboard with ten thousand jobs and a steady stream of runs: what its views show, the size of the first load,
-and the memory of a page that is left open for 20 updates, or for 3,000 (about ten minutes) with --full. The overview
-gets those of five minutes, or of an hour.
+and the memory of a page that is left open. The overview gets the updates of five minutes, or of an hour with --full,
+which also gives the list of runs 3,000 updates (about ten minutes).
 
 `bench/dashboard_bench.py` measures how quick the views are.
 """
@@ -11,7 +11,7 @@ from collections.abc import Callable, Generator
 
 import pytest
 
-from tests.conftest import FULL
+from tests.conftest import FULL, sample
 from tests.support.browser import Browser
 from tests.support.large_node import VIEWS, large_node
 
@@ -21,7 +21,7 @@ Record = Callable[[str, object], None]
 EXECUTIONS = 20_000
 RATE = 50
 """Runs per second."""
-UPDATES = 3000 if FULL else 20
+UPDATES = 3000
 SECONDS_OPEN = 3600 if FULL else 300
 WEIGHT = 200_000
 """Bytes of the first load, compressed."""
@@ -74,9 +74,7 @@ def browser() -> Generator[Browser]:
     browser.close()
 
 
-@pytest.mark.parametrize(
-    "address", [view if view in ONE_OF_EACH else pytest.param(view, marks=pytest.mark.full) for view in VIEWS]
-)
+@pytest.mark.parametrize("address", sample(VIEWS, *ONE_OF_EACH))
 def test_views(large: str, browser: Browser, address: str) -> None:
     browser.open("about:blank")
     browser.open(f"{large}/ui/#{address}")
@@ -126,6 +124,7 @@ def test_runs_are_updated_although_a_response_takes_longer_than_the_pause(large:
     assert browser.complaints() == []
 
 
+@pytest.mark.full
 @pytest.mark.timeout(600 + UPDATES)
 def test_a_page_that_is_left_open_needs_no_more_memory(large: str, browser: Browser, record_property: Record) -> None:
     open_runs(large, browser)

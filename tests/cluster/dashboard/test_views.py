@@ -12,6 +12,8 @@ from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 
+ONE_OF_EACH = ("/", "/runs?status=failed", "/jobs/view-good", "/timeline?q=view", "/edit/view-bad", "/access/roles")
+"""The overview, a list, a job, a chart, a form and a page with tabs."""
 COLOUR_RULES = ("color-contrast", "link-in-text-block")
 """The rules of axe-core that depend on the colours. The others need to check a page only once."""
 QUIET = {"schedule": "0 0 22 * * *", "duration": "8h"}
@@ -89,7 +91,8 @@ def views(dashboard: Dashboard) -> dict[str, str]:
 @pytest.mark.parametrize(
     ("scheme", "rules", "only"),
     [
-        pytest.param("light", (), None, id="light"),
+        pytest.param("light", (), ONE_OF_EACH, id="some in light"),
+        pytest.param("light", (), None, id="light", marks=pytest.mark.full),
         pytest.param("dark", COLOUR_RULES, ("/", "/jobs/view-good", "/edit/view-bad"), id="some in dark"),
         pytest.param("dark", COLOUR_RULES, None, id="dark", marks=pytest.mark.full),
     ],

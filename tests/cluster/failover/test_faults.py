@@ -13,7 +13,7 @@ import pytest
 
 from tests.cluster.failover.conftest import REPEATS
 from tests.cluster.failover.judging import Fault, judge_fault, kill_leader, leader_and_others, pause_leader
-from tests.conftest import FULL
+from tests.conftest import FULL, sample
 from tests.support.cluster import Cluster, Verdict
 from tests.support.waiting import until
 
@@ -88,10 +88,11 @@ FAULTS: dict[str, tuple[Fault, float]] = {
     "rolling restart of servers and agents": (rolling_restart, 1.5),
 }
 """Each with the longest silence (s) that is allowed on a machine that has nothing else to do."""
+LIKE_OTHERS = ("none", "TERM of the leader", f"etcd stopped for {OUTAGE} s")
 
 
 @pytest.mark.parametrize("seed", REPEATS)
-@pytest.mark.parametrize("name", FAULTS)
+@pytest.mark.parametrize("name", sample(FAULTS, *FAULTS.keys() - LIKE_OTHERS))
 def test_no_run_is_missed_or_doubled(cluster: Cluster, table: dict[str, list[Verdict]], name: str, seed: int) -> None:
     fault, longest = FAULTS[name]
     verdict = judge_fault(cluster, fault, name, seed)

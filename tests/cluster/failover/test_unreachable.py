@@ -13,7 +13,7 @@ import pytest
 
 from tests.cluster.failover.conftest import REPEATS, TAGS
 from tests.cluster.failover.judging import judge_fault, leader_and_others
-from tests.conftest import FULL
+from tests.conftest import FULL, sample
 from tests.support import network
 from tests.support.cluster import Cluster, Verdict
 from tests.support.network import Network
@@ -49,7 +49,7 @@ CUTS = {
 
 
 @pytest.mark.parametrize("seed", REPEATS)
-@pytest.mark.parametrize("name", CUTS)
+@pytest.mark.parametrize("name", sample(CUTS, "leader cut off from etcd", "leader hears no server"))
 def test_no_run_is_missed_during_a_cut(
     network_cluster: Cluster, table: dict[str, list[Verdict]], name: str, seed: int
 ) -> None:

@@ -111,7 +111,6 @@ FAULTS: dict[str, tuple[Fault, float]] = {
 }
 """Each with the longest silence (s) that is allowed on a machine that has nothing else to do."""
 MARKS = {name: [pytest.mark.full] for name in FAULTS} | {
-    "kill -9 of the leader": [],
     "kill -9 of both": [],
     "all, back after 5 s": [],
     "slow disk for 10 s": [pytest.mark.full, pytest.mark.needs("strace")],
