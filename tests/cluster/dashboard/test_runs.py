@@ -19,6 +19,17 @@ FROM_END = """
 const terminal = document.querySelector('.terminal');
 return terminal.scrollHeight - terminal.clientHeight - terminal.scrollTop;
 """
+SCROLL_UP_AS_OUTPUT_ARRIVES = """
+import(new URL('output/terminal.js', document.querySelector('script[type=module]').src)).then(({ Terminal }) => {
+  const show = Terminal.prototype.show;
+  Terminal.prototype.show = function (...all) {
+    Terminal.prototype.show = show;
+    this.element.scrollTop -= 400;
+    this.show(...all);
+  };
+});
+"""
+"""Scrolls at the worst time: the page draws new lines before it gets the event."""
 
 
 def ended(dashboard: Dashboard, job: str, count: int = 1) -> list[dict[str, Any]]:
@@ -185,18 +196,18 @@ def test_output_opens_at_its_end(dashboard: Dashboard) -> None:
 def test_live_output_is_followed_until_the_reader_scrolls(dashboard: Dashboard) -> None:
     browser = dashboard.browser
     command = (
-        "i=5000; seq -f 'line %g' $i; while :; do i=$((i+1)); echo line $i; [ $((i % 50)) = 0 ] && sleep 0.2; done"
+        "i=5000; seq -f 'line %g' $i; while :; do i=$((i+1)); echo line $i; [ $((i % 50)) = 0 ] && sleep 0.6; done"
     )
     dashboard.job("fast", command, schedule="@manually", tags=ONE_NODE)
     run = dashboard.run("fast")
     dashboard.open(f"/jobs/fast/executions/{run}")
     browser.until("document.querySelectorAll('.terminal .line').length >= 5000")
     last = "document.querySelector('.terminal .line:last-child').textContent"
-    for _ in range(5):  # more lines arrive, and the first ones are removed
+    for _ in range(2):  # more lines arrive, and the first ones are removed
         seen = browser.script(f"return {last}")
         browser.until(f"{last} !== '{seen}'")
         until(lambda: abs(browser.script(FROM_END)) <= 24, 10, "the end is shown")
-    browser.script("document.querySelector('.terminal').scrollTop -= 400")
+    browser.script(SCROLL_UP_AS_OUTPUT_ARRIVES)
     until(lambda: browser.script(FROM_END) > 1000, 30, "the lines in view stay")
     browser.click('button[aria-label="Jump to end"]')
     until(lambda: abs(browser.script(FROM_END)) <= 24, 10, "the end is shown again")

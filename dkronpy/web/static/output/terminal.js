@@ -27,10 +27,7 @@ export class Terminal {
       if (target.matches('.gutter')) on.pick(index, shiftKey);
       else if (target.matches('.toggle') || (target.closest('.group') && getSelection().isCollapsed)) this.#toggle(index);
     });
-    element.addEventListener('scroll', () => {
-      const end = element.scrollHeight - element.clientHeight; // may have moved since it was scrolled to
-      this.#turn(this.later.hidden && element.scrollTop > (this.following ? Math.min(this.#end, end) : end) - NEAR);
-    });
+    element.addEventListener('scroll', () => this.#noticeScrolling());
     // Lines get their height when they are first shown, so the end moves after it was scrolled to.
     this.sizes = new ResizeObserver(() => this.following && this.#scrollToEnd());
     this.sizes.observe(this.body);
@@ -51,6 +48,8 @@ export class Terminal {
       this.#rows = [];
       this.body.replaceChildren();
       this.#turn(true);
+    } else if (this.following) {
+      this.#noticeScrolling(); // its event comes with the next frame, and drawing would have undone it by then
     }
     this.#log = log;
     this.#view = view;
@@ -82,6 +81,12 @@ export class Terminal {
     if (this.following && !following) this.#most = 2 * ROWS;
     this.following = following;
     this.element.classList.toggle('following', following);
+  }
+
+  #noticeScrolling() {
+    const { scrollHeight, clientHeight, scrollTop } = this.element;
+    const end = scrollHeight - clientHeight; // may have moved since it was scrolled to
+    this.#turn(this.later.hidden && scrollTop > (this.following ? Math.min(this.#end, end) : end) - NEAR);
   }
 
   #scrollToEnd() {
