@@ -37,7 +37,7 @@ if MEMORY and not FULL:
 # Look for garbage less often. The fixtures below collect it where that matters.
 gc.set_threshold(20_000)
 
-EXAMPLES = 2000 if FULL else 20 if QUICK else 50
+EXAMPLES = 2000 if FULL else 10 if QUICK else 50
 hypothesis.settings.register_profile(
     "dkronpy",
     max_examples=EXAMPLES,
@@ -56,15 +56,20 @@ if not FULL:
 
 
 def seeds(count: int, *, full: int) -> range:
-    """Return the seeds of a simulation: `count` of them, `full` with `--full`, and two with `--quick`."""
-    return range(full if FULL else 2 if QUICK else count)
+    """Return the seeds of a simulation: `count` of them, `full` with `--full`, and one with `--quick`."""
+    return range(full if FULL else 1 if QUICK else count)
 
 
 def sample(values: Iterable[Any], *always: Any) -> list[Any]:
-    """Return the values as parameters of a test. Those that aren't in `always` run only with `--full`."""
+    """Return the values as parameters of a test. Those that aren't in `always` run only with `--full`. A tuple
+    has the values of several parameters."""
     values = list(values)
     assert all(value in values for value in always), f"{always} are not all among {values}"
-    return [value if value in always else pytest.param(value, marks=pytest.mark.full) for value in values]
+
+    def only_full(value: Any) -> Any:
+        return pytest.param(*(value if isinstance(value, tuple) else [value]), marks=pytest.mark.full)
+
+    return [value if value in always else only_full(value) for value in values]
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)

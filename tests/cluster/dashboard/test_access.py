@@ -206,6 +206,7 @@ def test_only_those_who_may_run_a_job_take_its_failure(guarded: Guarded) -> None
     assert not browser.script("return document.querySelector('.troubles button')")
 
 
+@pytest.mark.full
 def test_access_on_a_phone(guarded: Guarded) -> None:
     browser = guarded.browser
     guarded.call("PUT", "roles/team-a", {"level": "editor", "jobs": ["team-a-*"], "tags": {"rack": "a"}})

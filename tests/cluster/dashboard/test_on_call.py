@@ -210,6 +210,7 @@ def test_silence_nodes_channels_and_patterns(on_call: Dashboard) -> None:
     assert len(silences(on_call)) == 3
 
 
+@pytest.mark.full
 def test_a_chain_whose_first_step_failed_looks_broken(on_call: Dashboard) -> None:
     browser = on_call.browser
     on_call.job("call-extract", schedule="@manually", tags=ONE)

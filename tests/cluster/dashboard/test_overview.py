@@ -45,6 +45,7 @@ def ran(agent: Agent, name: str, command: str) -> None:
     agent.ended(name, agent.run(name))
 
 
+@pytest.mark.full
 def test_a_job_that_works_again_leaves_the_broken_ones(dashboard: Dashboard, server: Server) -> None:
     browser, (agent, page) = dashboard.browser, server
     ran(agent, "import", "echo starting; echo 'ERROR: no prices'; exit 3")
@@ -73,6 +74,7 @@ def test_a_whole_row_opens_the_run(dashboard: Dashboard, server: Server) -> None
     browser.until(f"location.hash === '#/jobs/import/executions/{run}'")
 
 
+@pytest.mark.full
 def test_a_job_without_a_node_is_broken_also_after_a_restart(dashboard: Dashboard, server: Server) -> None:
     browser, (agent, page) = dashboard.browser, server
     agent.job("skipped", "true", schedule="@every 1s", tags={"gpu": "yes"})

@@ -125,6 +125,7 @@ def test_pasting_again_changes_no_job(dashboard: Dashboard, empty: Agent) -> Non
     assert empty.get("/v1/jobs/deploy") == before
 
 
+@pytest.mark.full
 def test_a_new_job_runs_on_one_node_and_solved_errors_go(dashboard: Dashboard) -> None:
     browser, server = dashboard.browser, dashboard.server
     dashboard.job("paste-all", schedule="@manually")

@@ -26,6 +26,7 @@ def test_find_what_is_still_broken_and_run_it_again(dashboard: Dashboard) -> Non
     assert hand.clicks == 1
 
 
+@pytest.mark.full
 def test_find_out_why_a_job_did_not_run(dashboard: Dashboard) -> None:
     browser, server = dashboard.browser, dashboard.server
     dashboard.job("story-train", schedule="@every 2s", tags={"gpu": "yes"})
@@ -43,6 +44,7 @@ def test_find_out_why_a_job_did_not_run(dashboard: Dashboard) -> None:
         dashboard.delete("story-train")
 
 
+@pytest.mark.full
 def test_make_a_nightly_job_on_one_of_some_nodes(dashboard: Dashboard) -> None:
     browser, server = dashboard.browser, dashboard.server
     dashboard.open("/")

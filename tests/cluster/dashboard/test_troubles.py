@@ -17,6 +17,7 @@ from tests.support.waiting import until
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 
 
+@pytest.mark.full
 def test_shows_what_needs_attention(dashboard: Dashboard, make_agent: Callable[..., Agent], tmp_path: Path) -> None:
     browser = dashboard.browser
     authority = Authority(ends=timedelta(days=400))

@@ -11,6 +11,7 @@ import pytest
 from dkronpy.model.times import parse_rfc3339
 from tests.cluster.failover.conftest import REPEATS, TAGS
 from tests.cluster.failover.judging import Fault, judge_fault
+from tests.conftest import sample
 from tests.support.cluster import Cluster, ClusterNode, Verdict
 from tests.support.processes import SECOND
 from tests.support.waiting import until
@@ -61,7 +62,7 @@ def clocked(make_cluster: Callable[..., Cluster]) -> Cluster:
 
 
 @pytest.mark.parametrize("seed", REPEATS)
-@pytest.mark.parametrize("name", FAULTS)
+@pytest.mark.parametrize("name", sample(FAULTS, "leader's clock +1 h"))
 def test_no_fire_is_missed_or_doubled_when_clocks_change(
     clocked: Cluster, table: dict[str, list[Verdict]], name: str, seed: int
 ) -> None:

@@ -100,7 +100,7 @@ def in_parallel(work: Callable[[int], Any]) -> list[Any]:
 
 @pytest.mark.parametrize("seed", REPEATS)
 def test_acknowledged_edits_are_kept(cluster: Cluster, seed: int) -> None:
-    least, jobs = 1000, 10
+    least, jobs = 1000 if FULL else 300, 10
     acknowledged = Counter[int]()
     expected: dict[str, tuple[str, bool]] = {}
 
@@ -189,6 +189,7 @@ def edit_and_judge(cluster: Cluster, leaders: Leaders, seed: int, noted: int) ->
 
 
 @pytest.mark.parametrize("seed", REPEATS)
+@pytest.mark.full
 def test_edited_jobs_fire_by_their_current_definition(cluster: Cluster, seed: int) -> None:
     with meanwhile(killing(cluster, 4)) as leaders:
         names = edit_and_judge(cluster, leaders, seed, NOTED)

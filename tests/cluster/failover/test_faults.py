@@ -88,11 +88,17 @@ FAULTS: dict[str, tuple[Fault, float]] = {
     "rolling restart of servers and agents": (rolling_restart, 1.5),
 }
 """Each with the longest silence (s) that is allowed on a machine that has nothing else to do."""
-LIKE_OTHERS = ("none", "TERM of the leader", f"etcd stopped for {OUTAGE} s")
+ONE_OF_EACH = (
+    "kill -9 of the leader",
+    "SIGSTOP of the leader for 10 s",
+    f"etcd killed for {OUTAGE} s",
+    "two servers left of three, then one",
+    "rolling restart of servers and agents",
+)
 
 
 @pytest.mark.parametrize("seed", REPEATS)
-@pytest.mark.parametrize("name", sample(FAULTS, *FAULTS.keys() - LIKE_OTHERS))
+@pytest.mark.parametrize("name", sample(FAULTS, *ONE_OF_EACH))
 def test_no_run_is_missed_or_doubled(cluster: Cluster, table: dict[str, list[Verdict]], name: str, seed: int) -> None:
     fault, longest = FAULTS[name]
     verdict = judge_fault(cluster, fault, name, seed)

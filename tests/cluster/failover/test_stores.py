@@ -9,6 +9,7 @@ import pytest
 
 from tests.cluster.failover.conftest import REPEATS, TAGS
 from tests.cluster.failover.judging import judge_fault, kill_leader, pause_leader
+from tests.conftest import sample
 from tests.support.cluster import Cluster, Verdict
 from tests.support.stores import SERVERS
 
@@ -28,7 +29,7 @@ def kill_then_pause_leader(cluster: Cluster, rng: random.Random) -> None:
 
 
 @pytest.mark.parametrize("seed", REPEATS)
-@pytest.mark.parametrize("name", [name for name in SERVERS if name != "etcd"])
+@pytest.mark.parametrize("name", sample([name for name in SERVERS if name != "etcd"], "redis", "dynamodb"))
 def test_no_run_is_missed_or_doubled(
     make_cluster: Callable[..., Cluster], table: dict[str, list[Verdict]], name: str, seed: int
 ) -> None:

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from dkronpy.api.openapi import document
-from tests.conftest import FULL
+from tests.conftest import FULL, sample
 from tests.support.api_node import GROUP, NODE
 
 ROOT = Path(__file__).parents[3]
@@ -41,7 +41,7 @@ def port(tmp_path: Path) -> Iterator[int]:
 
 
 @pytest.mark.timeout(SECONDS + 60)
-@pytest.mark.parametrize("known", [True, False])
+@pytest.mark.parametrize("known", sample([True, False], True))
 def test_all_answers_are_documented(tmp_path: Path, port: int, known: bool) -> None:
     """Use names of existing jobs and executions, or any others."""
     config = tmp_path / "schemathesis.toml"

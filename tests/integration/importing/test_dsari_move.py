@@ -12,6 +12,7 @@ import shlex
 import sqlite3
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from datetime import datetime
 from pathlib import Path
 from typing import Any
@@ -24,6 +25,7 @@ from tests.integration.cli.conftest import Dkron
 from tests.support.dsari_data import DsariHome
 from tests.support.processes import HOST, Agent
 
+FEW_JOBS = ("db.backup", "retired job")
 SAMPLE = re.compile(r'dsari_(\w+)\{job_name="([^"]+)"(?:,quantile="([^"]+)")?\} (\S+)')
 
 
@@ -183,8 +185,16 @@ def limited(tmp_path: Path) -> Iterator[Dkron]:
         agent.clean_up()
 
 
-def test_nothing_is_lost_silently(limited: Dkron, tmp_path: Path) -> None:
+@pytest.fixture
+def home(tmp_path: Path) -> DsariHome:
+    """A dsari that has only the runs of `FEW_JOBS`, because importing all runs takes seconds."""
     home = DsariHome(tmp_path)
+    with closing(sqlite3.connect(home.database, isolation_level=None)) as database:
+        database.execute("DELETE FROM runs WHERE job_name NOT IN (?, ?)", FEW_JOBS)
+    return home
+
+
+def test_nothing_is_lost_silently(limited: Dkron, home: DsariHome) -> None:
     move = ("import", "dsari", str(home.etc), "--with-history")
     limited("import", "dsari", str(home.etc))
     assert "unchanged" in limited(*move, "--dry-run", code=1)
@@ -196,11 +206,10 @@ def test_nothing_is_lost_silently(limited: Dkron, tmp_path: Path) -> None:
     assert len(limited.json("execution", "list", "--job", "db-backup", "--node", "dsari", "--limit", "0")) == 239
 
 
-def test_goes_on_where_it_stopped(limited: Dkron, tmp_path: Path) -> None:
+def test_goes_on_where_it_stopped(limited: Dkron, home: DsariHome) -> None:
     """dsari has run jobs since the last import."""
-    home = DsariHome(tmp_path)
     database = sqlite3.connect(home.database, isolation_level=None)
-    later = database.execute("SELECT * FROM runs ORDER BY stop_time DESC LIMIT 1000").fetchall()
+    later = database.execute("SELECT * FROM runs ORDER BY stop_time DESC LIMIT 100").fetchall()
     database.execute("DELETE FROM runs WHERE stop_time >= ?", [later[-1][4]])
     limited("import", "dsari", str(home.etc), "--with-history")
     database.executemany(f"INSERT INTO runs VALUES ({', '.join('?' * len(later[0]))})", later)
@@ -211,13 +220,12 @@ def test_goes_on_where_it_stopped(limited: Dkron, tmp_path: Path) -> None:
         for job in limited.json("job", "list")
     }
     assert {job: count for job, count in counted.items() if count} == Counter(
-        run["job_name"] for run in home.finished().values()
+        run["job_name"] for run in home.finished().values() if run["job_name"] in FEW_JOBS
     )
 
 
-def test_runs_alone_are_counted(limited: Dkron, tmp_path: Path) -> None:
+def test_runs_alone_are_counted(limited: Dkron, home: DsariHome) -> None:
     """`dsari-history` adds runs to jobs that exist, even if the history will not keep all of them."""
-    home = DsariHome(tmp_path)
     limited("import", "dsari", str(home.etc))
     imported = json.loads(
         limited("import", "dsari-history", home.database, "--data-dir", str(home.var), "--format", "json", code=1)

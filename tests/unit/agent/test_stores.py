@@ -28,6 +28,7 @@ for backend in sys.argv[1::2]:
 """
 
 
+@pytest.mark.slow
 def test_a_missing_package_is_named() -> None:
     """This runs in a new process, because importing a module twice would break other tests."""
     command = [sys.executable, "-c", WITHOUT, *chain.from_iterable(PACKAGES.items())]

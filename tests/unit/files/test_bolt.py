@@ -51,6 +51,7 @@ def test_reads_trees_nested_buckets_and_long_values(fan: int) -> None:
     assert len(listed) == len(flat(content))
 
 
+@pytest.mark.slow
 def test_reads_a_freelist_too_long_for_its_count() -> None:
     assert dict(entries(BoltFile().build({b"b": {b"k": b"v"}}, free=70_000))) == {(b"b", b"k"): b"v"}
 

@@ -8,6 +8,7 @@ from collections.abc import Callable
 import pytest
 
 from dkronpy.model.times import rfc3339
+from tests.conftest import sample
 from tests.support import dkron_directory as dkron
 from tests.support.cluster import Cluster
 from tests.support.processes import SECOND
@@ -34,7 +35,7 @@ def leave_directories(cluster: Cluster, last: int) -> None:
         dkron.write_data_dir(server.data, jobs, **how)
 
 
-@pytest.mark.parametrize("together", [True, False])
+@pytest.mark.parametrize("together", sample([True, False], False))
 def test_the_newest_directory_is_taken_over_once(make_cluster: Callable[..., Cluster], together: bool) -> None:
     cluster = make_cluster(store=None)
     last = int(time.time())
