@@ -1,17 +1,36 @@
-"""Commits of steps to a store whose limits change."""
+"""Commits of steps to a store whose leader or limits change."""
 
 from __future__ import annotations
 
 import pytest
 
-from dkronpy.catalog.keys import Keys
+from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.election.claims import Deposed
 from dkronpy.leader.commit import Committer
 from dkronpy.model.records import Cursor, Epoch
 from dkronpy.planning.step import Step
-from dkronpy.store.contract import MAX_PARTS, TooLarge
+from dkronpy.store.contract import MAX_PARTS, Put, TooLarge
 from tests.support.memory_store import MemoryStore
+
+
+@pytest.mark.parametrize(
+    ("kind", "record", "reason"),
+    [("epoch", Epoch(2, "s2", 0), "epoch 1 has ended"), ("cursor", Cursor(1, commit=7), "has moved the cursor")],
+)
+async def test_a_replaced_leader_writes_nothing(kind: str, record: object, reason: str) -> None:
+    """Either record is enough: a new leader claims its epoch before it moves the cursor."""
+    store, keys, epoch = MemoryStore(), Keys("test"), Epoch(1, "s1", 0)
+    await store.open()
+    claimed = await store.commit([], [Put(keys.epoch(), encode(epoch))])
+    committer = Committer(store, keys, Versioned(epoch, claimed), None, lambda _: None)
+    await store.commit([], [Put(getattr(keys, kind)(), encode(record))])
+    before = await store.get(keys.cursor())
+    step = Step()
+    step.cursor = Cursor(2, commit=1)
+    with pytest.raises(Deposed, match=reason):
+        await committer.commit(step)
+    assert await store.get(keys.cursor()) == before
 
 
 async def test_steps_down_if_the_store_takes_only_smaller_steps_than_planned() -> None:
