@@ -93,7 +93,10 @@ class Postgres(Database):
 
     def healthy(self) -> bool:
         # A connection is no proof: a server that is still starting accepts it, too.
-        return super().healthy() and "ready to accept connections" in self.log.read_text().rpartition("starting ")[2]
+        if not super().healthy():
+            return False
+        since_start = self.log.read_text().rpartition("starting PostgreSQL")[2]
+        return "ready to accept connections" in since_start
 
     def stop(self) -> None:
         """Shut down without waiting for clients to disconnect."""
