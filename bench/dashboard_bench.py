@@ -37,7 +37,7 @@ def main() -> None:
     options.add_argument("--tries", type=int, default=5)
     given = options.parse_args()
     with tempfile.TemporaryDirectory(prefix="dkron-bench-") as folder:
-        browser = Browser(optimizing=True)
+        browser = Browser()
         try:
             with large_node(Path(folder), given.executions, given.rate) as origin:
                 took = measure(browser, origin, given.tries)

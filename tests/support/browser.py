@@ -84,8 +84,7 @@ class _ModestDriver(Service):
 class Browser:
     """One browser window. Close it with `close`."""
 
-    def __init__(self, *, optimizing: bool = False) -> None:
-        """Measurements need `optimizing`. In tests, optimizing a page's scripts takes more time than it saves."""
+    def __init__(self) -> None:
         options = webdriver.ChromeOptions()
         options.binary_location = _program("chromium-headless-shell")
         for argument in (
@@ -100,8 +99,6 @@ class Browser:
             "--disable-site-isolation-trials", "--disable-features=RenderDocument",
         ):  # fmt: skip
             options.add_argument(argument)
-        if not optimizing:
-            options.add_argument("--js-flags=--no-turbofan --no-maglev --single-threaded")
         options.set_capability("goog:loggingPrefs", {"browser": "ALL", "performance": "ALL"})
         options.add_experimental_option("perfLoggingPrefs", {"enablePage": False})
         self.driver = webdriver.Chrome(options=options, service=_ModestDriver())
