@@ -82,8 +82,10 @@ def test_each_fire_runs_once_although_the_leader_dies_in_both_switches(
     old, new = relay.old, make_agent("new", environment={"SIDE": "new"}).start()
     note, patient = witness.note("$SIDE $DKRON_JOB_NAME $DKRON_FIRE_TIME"), {"window": "1h"}
     for name in TICKS:
-        old.job(name, note, schedule="* * * * * *", catchup=patient)
+        old.job(name, note, schedule="* * * * * *", catchup=patient, disabled=True)
     old.job("after", note, schedule="", parent_job="tick")
+    for name in TICKS:  # only now, because each run of `tick` must have its `after`
+        old.change(name, disabled=False)
 
     dkron(new, "import", "dkron", relay.url, "--shadow")
     counts = until(compared, 180, "fires of both jobs are compared")
