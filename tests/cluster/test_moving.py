@@ -84,7 +84,7 @@ def test_each_fire_runs_once_although_the_leader_dies_in_both_switches(
     for name in TICKS:
         old.job(name, note, schedule="* * * * * *", catchup=patient, disabled=True)
     old.job("after", note, schedule="", parent_job="tick")
-    for name in TICKS:  # only now, because each run of `tick` must have its `after`
+    for name in TICKS:  # a run of `tick` before `after` exists would have no dependent run
         old.change(name, disabled=False)
 
     dkron(new, "import", "dkron", relay.url, "--shadow")

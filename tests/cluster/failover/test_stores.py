@@ -16,7 +16,7 @@ from tests.support.stores import SERVERS
 pytestmark = pytest.mark.needs("etcd")
 
 JOBS = {"dynamodb": 2}
-"""The number of jobs, where it is not ten. On a busy machine DynamoDB Local can't keep up with ten, and the backlog
+"""Stores that get fewer than ten jobs. On a busy machine DynamoDB Local can't keep up with ten, and the backlog
 grows until fires leave their catch-up window."""
 LONGEST = {"dynamodb": 2.5}
 """The longest silence (s) that is allowed, where it is not 1.5."""
