@@ -190,12 +190,12 @@ class Board(Definitions):
             self.unarchived.extend(execution for execution in executions if execution.state.final)
         for name, job in snapshot.jobs.items():
             if name not in snapshot.edits:
-                self.adopt(job)
+                self.load_adopted(job)
                 yield
         for name, edits in snapshot.edits.items():
             old = next((edit.job for edit in edits if edit.since == self.state(name).adopted), None)
             if old is not None:
-                self.adopt(old)
+                self.load_adopted(old)
                 yield
         self.sweep(now - OLD_BACKLOG)
         for name, edits in snapshot.edits.items():

@@ -41,7 +41,7 @@ class Definitions:
         """Adopted definitions."""
         self.states: dict[str, JobState] = dict(states)
         self.dependents: dict[str, set[str]] = {}
-        """Dependent jobs, by parent."""
+        """Dependent jobs by parent, according to their `current` definitions."""
         self.timeline = Timeline()
         self.backlogs: dict[str, Backlog] = {}
         self.upcoming_edits: dict[str, deque[Edit]] = {}
@@ -52,9 +52,21 @@ class Definitions:
         """Return the job's state, or an empty one."""
         return self.states.get(name, _NEW)
 
+    def current(self, name: str) -> Job | None:
+        """Return the definition that applies now, even if it still waits for its adoption."""
+        return self.backlogs[name].edits[-1].job if self.is_edited(name) else self.jobs.get(name)
+
+    def is_edited(self, name: str) -> bool:
+        """Whether an edit of the job applies now and waits for its adoption."""
+        return name in self.backlogs and len(self.backlogs[name].edits) > 0
+
+    def load_adopted(self, job: Job) -> None:
+        """Take over a definition that an earlier leader has adopted."""
+        self._link(None, job)
+        self.adopt(job)
+
     def adopt(self, job: Job) -> None:
         """Schedule the job by this definition from the cursor on."""
-        self._link(self.jobs.get(job.name), job)
         self.jobs[job.name] = job
         schedule = self.schedule(job)
         if schedule is None or (job.ephemeral and self.state(job.name).spent):
@@ -64,8 +76,7 @@ class Definitions:
 
     def forget(self, name: str) -> None:
         """Stop scheduling a deleted job."""
-        job = self.jobs.pop(name, None)
-        self._link(job, None)
+        self.jobs.pop(name, None)
         self.timeline.remove(name)
 
     def schedule(self, job: Job) -> Schedule | None:
@@ -161,6 +172,7 @@ class Definitions:
             begun = self.state(name).adopting
             until = now if begun is None else max(now, begun.since)
             while edits and edits[0].since <= until:
+                self._link(self.current(name), edits[0].job)
                 backlog = self.backlogs.setdefault(name, Backlog(self.jobs.get(name), []))
                 backlog.edits.append(edits.popleft())
                 # Until the edit is adopted, the old definition owes nothing but what the adoption will decide.

@@ -9,6 +9,7 @@ import msgspec
 
 from dkronpy.model.dependency import Dependency
 from dkronpy.model.execution import ParentRun, Trigger
+from dkronpy.model.job import Job
 from dkronpy.model.records import TriggerRecord
 from dkronpy.planning.board import Board
 from dkronpy.planning.run import Run
@@ -39,20 +40,26 @@ MAX_MET: Final = 20
 def remember_dependents(board: Board, run: Run, *, success: bool) -> None:
     """Record which dependent jobs have to learn how this run ended."""
     names = sorted(board.dependents.get(run.job, ()))
-    run.dependents = tuple(name for name in names if _must_learn(board.jobs[name].dependency, run.job, success))
+    run.dependents = tuple(name for name in names if _must_learn(board.current(name), run.job, success))
     if run.dependents:
         board.ended_runs.append((run.job, run.group))
 
 
-def _must_learn(dependency: Dependency | None, parent: str, success: bool) -> bool:
+def _must_learn(job: Job | None, parent: str, success: bool) -> bool:
+    dependency = None if job is None else job.dependency
     condition = None if dependency is None else dependency.condition(parent)
     return condition is not None and condition.met(success=success)
 
 
 def start_dependents(board: Board, step: Step, now: int) -> None:
-    """Start the dependent jobs of runs that have ended, while the step has room."""
+    """Start the dependent jobs of runs that have ended, while the step has room. A run waits until the edits of its
+    dependent jobs are adopted, because the adoption of other parents forgets which conditions were met."""
+    postponed: list[tuple[str, int]] = []
     while board.ended_runs and step.room(3):
         run = board.runs[board.ended_runs[0]]
+        if any(map(board.is_edited, run.dependents)):
+            postponed.append(board.ended_runs.popleft())
+            continue
         parent = ParentRun(run.job, run.group, run.ended)
         while run.dependents and step.room(3):
             name, run.dependents = run.dependents[0], run.dependents[1:]
@@ -62,6 +69,7 @@ def start_dependents(board: Board, step: Step, now: int) -> None:
             board.ended_runs.popleft()
             if run.may_leave_store:
                 leave_store(board, step, run)
+    board.ended_runs.extendleft(reversed(postponed))
 
 
 def _trigger_dependent(board: Board, step: Step, name: str, parent: ParentRun, now: int) -> None:

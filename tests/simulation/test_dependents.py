@@ -167,6 +167,23 @@ def test_met_conditions_survive_the_leader() -> None:
     assert not world.store.states["both"].met
 
 
+@pytest.mark.parametrize("new_leader", [False, True])
+def test_a_run_counts_for_a_dependent_that_the_leader_has_not_adopted_yet(new_leader: bool) -> None:
+    world = quick(after("a", "b"))
+    world.trigger("a")
+    world.settle()
+    assert world.nodes["n1"].running
+    if new_leader:
+        world.crash()
+    world.put(child("alone", after("a")))
+    world.put(child("joined", after("a", "b")))
+    world.advance(3 * SECOND, tick=3 * SECOND)  # the leader learns of the new jobs and of the result together
+    if new_leader:
+        world.take_lead()
+    ask(world, "b")
+    assert [len(groups(world, name)) for name in ("both", "alone", "joined")] == [1, 1, 1]
+
+
 def test_changed_parents_start_over() -> None:
     world = quick(after("a", "b"))
     ask(world, "a")
