@@ -408,6 +408,17 @@ def test_a_message_that_waits_is_not_sent_once_its_job_is_silenced() -> None:
     assert world.news()[0] == "sync fails"
 
 
+def test_a_page_that_a_silence_held_back_opens_no_incident_after_the_recovery() -> None:
+    world = hourly()
+    world.channel("ops", apprise=PAGER, default=True)
+    world.broken.add("ops")
+    play(world, "sync", "x")
+    world.silence(jobs=("sync",), until=world.now + 3 * HOUR)
+    world.broken.clear()
+    play(world, "sync", "x....")
+    assert world.news() == ["sync works"]
+
+
 # ---- taking and escalating
 
 

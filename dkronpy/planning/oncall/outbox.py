@@ -191,7 +191,8 @@ class Outbox:
     # ---- results
 
     def record(self, delivery: Delivery, now: int) -> None:
-        """Record the result of an attempt, and when to try again. A success releases all that failed before."""
+        """Record the result of an attempt, and when to try again. A success releases all that failed before, except
+        for what it has outdated."""
         id, at, old = delivery.id, delivery.at, self.notifications.get(delivery.id)
         if old is None or old.ended:
             return
@@ -199,11 +200,15 @@ class Outbox:
         longest = LONGEST_URGENT_WAIT if any(subject.urgent for subject in old.subjects) else LONGEST_WAIT
         if delivery.error and not delivery.rejected and new.attempts * longest < TRIED_FOR:
             self._put(id, replace(new, not_before=at + min(FIRST_WAIT << min(old.attempts, 20), longest)))
-            newer = (one for other, one in self._to(_receiver(old)) if other > id and one.sent)
-            self._withdraw(id, {_topic(subject) for one in newer for subject in one.subjects})
             return
         self._put(id, replace(new, ended=at))
-        for other, notification in () if delivery.error else self._waiting(_receiver(old), now):
+        if delivery.error:
+            return
+        told = {_topic(subject) for subject in old.subjects}
+        for other, notification in self._to(_receiver(old)):
+            if other < id and not notification.ended:
+                self._withdraw(other, told)
+        for other, notification in self._waiting(_receiver(old), now):
             if notification.attempts:
                 self._put(other, replace(notification, not_before=at))
 
