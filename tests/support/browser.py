@@ -67,6 +67,9 @@ const look = () => [...document.querySelectorAll(selector)].some((one) => one.te
     ? done((performance.now() - began) / 1000) : setTimeout(look, 5);
 look();
 """
+_SET_BY_CHROMIUM = {"DBUS_SESSION_BUS_ADDRESS": "disabled:", "FC_FONTATIONS": "1", "VK_ICD_FILENAMES": "none"}
+"""Chromium sets these while its other threads read the environment. If they are new, the C library moves the
+environment, and in a single process that crashes a reader now and then."""
 
 
 class _ModestDriver(Service):
@@ -74,7 +77,7 @@ class _ModestDriver(Service):
     clusters."""
 
     def __init__(self) -> None:
-        super().__init__(_program("setpriv"), port=free_port())
+        super().__init__(_program("setpriv"), port=free_port(), env=os.environ | _SET_BY_CHROMIUM)
 
     def command_line_args(self) -> list[str]:
         unprivileged = ["--bounding-set=-sys_nice"] if os.geteuid() == 0 else []
