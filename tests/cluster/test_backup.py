@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable
 from itertools import pairwise
 from pathlib import Path
@@ -10,8 +9,9 @@ from pathlib import Path
 import pytest
 
 from dkronpy.backup.file import Run, read
-from tests.support import forked
+from tests.conftest import sample
 from tests.support.etcd import Etcd
+from tests.support.forked import dkron
 from tests.support.mail_server import HOST, mail_server
 from tests.support.processes import Agent, Witness
 from tests.support.waiting import until
@@ -20,20 +20,12 @@ SECOND = 1_000_000_000
 GATE = "while [ ! -e {gate} ]; do sleep 0.05; done"
 
 
-def dkron(*words: str, code: int = 0) -> str:
-    """Run a command and return its output, or its errors if it fails."""
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("DKRON")}
-    done = forked.run(["dkronpy", *words], environment)
-    assert done.returncode == code, done.stdout + done.stderr
-    return done.stdout or done.stderr
-
-
 def fires(witness: Witness) -> list[int]:
     """Return the seconds at which the ticking job really ran, in order. A second appears twice if the job ran twice."""
     return sorted(int(line.partition("-")[0]) // SECOND for line in witness.lines())
 
 
-@pytest.mark.parametrize("ending", [pytest.param("stopped", marks=pytest.mark.full), "killed"])
+@pytest.mark.parametrize("ending", sample(["stopped", "killed"], "killed"))
 def test_moving_from_embedded_to_etcd(agent: Agent, witness: Witness, tmp_path: Path, ending: str) -> None:
     """Runs continue during the move, fires that come due are caught up, and nothing runs twice."""
     gate = tmp_path / "gate"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 from tests.support import forked
@@ -31,18 +32,14 @@ def test_all_commands_work_with_client_certificates(make_agent: Callable[..., Ag
         "DKRON_API_KEY_FILE": str(tmp_path / "client.key"),
     }
 
-    def dkron(*argv: str, environment: dict[str, str] = known, code: int = 0) -> str:
-        done = forked.run(["dkronpy", *argv], environment)
-        assert done.returncode == code, f"{argv}: {done.returncode}\n{done.stdout}\n{done.stderr}"
-        return done.stdout or done.stderr
-
+    dkron = partial(forked.dkron, env=known)
     assert "healthy" in dkron("status", "--wait")
-    assert "only answers callers with a certificate" in dkron("status", environment=anybody, code=1)
+    assert "only answers callers with a certificate" in dkron("status", env=anybody, code=1)
     options = [f"--cert-file={tmp_path}/client.pem", f"--key-file={tmp_path}/client.key"]
-    assert "node1" in dkron("members", *options, environment=anybody)
+    assert "node1" in dkron("members", *options, env=anybody)
     assert "node1 leads" in dkron("check")
 
-    dkron("record", *options, "elsewhere", "--", "echo", "recorded", environment=anybody)
+    dkron("record", *options, "elsewhere", "--", "echo", "recorded", env=anybody)
     until(lambda: "success" in dkron("execution", "list"), 60, "the recorded run is delivered")
 
     dkron("backup", str(tmp_path / "cluster.dkron"), f"--data-dir={agent.data}")

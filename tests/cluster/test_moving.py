@@ -22,9 +22,7 @@ TICKS = ("tick", "tock")
 
 
 def dkron(agent: Agent, *words: str, code: int = 0) -> str:
-    ended = forked.run(["dkronpy", *words, f"--api=http://{HOST}:{agent.port}"], {})
-    assert ended.returncode == code, ended.stdout + ended.stderr
-    return ended.stdout + ended.stderr
+    return forked.dkron(*words, f"--api=http://{HOST}:{agent.port}", code=code)
 
 
 class Relay:

@@ -46,8 +46,7 @@ def test_data_of_earlier_releases_is_complete(make_agent, tmp_path, release, sou
     if source == "directory":
         unpack(release / "data.tar.gz", tmp_path)
     else:
-        done = forked.run(["dkronpy", "restore", str(release / "backup.file"), f"--data-dir={data}"], clock.environment)
-        assert done.returncode == 0, done.stderr
+        forked.dkron("restore", str(release / "backup.file"), f"--data-dir={data}", env=clock.environment)
         for channel in answers.get("/channels", ()):
             del channel["fault"]  # a backup lacks the key of the secrets
     agent = make_agent(data=data, options=[f"--node-name={FIRST_SERVER}"], environment=clock.environment).start()

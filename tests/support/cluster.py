@@ -146,10 +146,8 @@ class ClusterNode:
             return json.loads(answer.read() or b"null"), answer.headers
 
     def dkron(self, *words: str, code: int = 0) -> str:
-        """Run a command against this node, and return all that it prints."""
-        ended = forked.run(["dkronpy", *words, f"--api=http://{self.http_addr}"], {})
-        assert ended.returncode == code, ended.stdout + ended.stderr
-        return ended.stdout + ended.stderr
+        """Run a command against this node."""
+        return forked.dkron(*words, f"--api=http://{self.http_addr}", code=code)
 
     def store_members(self) -> dict[str, str]:
         """Return the state of each member of the servers' own store; nothing if the node doesn't answer."""

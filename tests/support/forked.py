@@ -111,6 +111,13 @@ def run(module: Sequence[str], env: Mapping[str, str]) -> subprocess.CompletedPr
         return subprocess.CompletedProcess(module, code, output.read(), errors.read())
 
 
+def dkron(*words: str, env: Mapping[str, str] | None = None, code: int = 0) -> str:
+    """Run a command, check its exit code, and return all that it prints."""
+    done = run(["dkronpy", *words], env or {})
+    assert done.returncode == code, f"{words}: {done.returncode}\n{done.stdout}\n{done.stderr}"
+    return done.stdout + done.stderr
+
+
 def start_runner(spool: Path) -> list[str]:
     """Do what `runner_client._start_runner` does, with a fork."""
     done = run(["dkronpy.runner", "--spool", str(spool.absolute())], inherited(os.environ))

@@ -66,7 +66,7 @@ def _record_server(folder: Path, release: Path) -> Path:
         answers = {path: agent.get(f"/v1{path}") for path in paths}
         (release / "answers.json").write_text(json.dumps(answers, indent=1, ensure_ascii=False) + "\n")
         _write_lines(release / "metrics.txt", metric_names(agent.call("GET", "/metrics").body.decode()))
-        _dkron("backup", str(release / "backup.file"), f"--data-dir={agent.data}")
+        forked.dkron("backup", str(release / "backup.file"), f"--data-dir={agent.data}")
         assert agent.terminate() == 0, agent.logged()
         _pack(release / "data.tar.gz", folder, [agent.data])
     finally:
@@ -119,8 +119,8 @@ def _use(agent: Agent) -> None:
     for name, count in counts.items():
         until(lambda name=name, count=count: len(ended(name)) >= count, 120, f"{name} has run")
     api = f"--api=http://127.0.0.1:{agent.port}"
-    _dkron("job", "silence", "off", "--until=2036-01-01T00:00:00Z", "--reason=rebuilding", api)
-    _dkron("job", "trigger", "plain", "--at=2036-01-01T00:00:00Z", "--env=K=V", api)
+    forked.dkron("job", "silence", "off", "--until=2036-01-01T00:00:00Z", "--reason=rebuilding", api)
+    forked.dkron("job", "trigger", "plain", "--at=2036-01-01T00:00:00Z", "--env=K=V", api)
     agent.change("several", owner="changed")
     until(lambda: b"\ndkron_groups_in_store 0" in agent.call("GET", "/metrics").body, 120, "the history has all runs")
 
@@ -148,11 +148,6 @@ def _pack(archive: Path, folder: Path, directories: list[Path]) -> None:
     options = ["--sparse", "--owner=0", "--group=0", "--exclude=*.log", "--warning=no-file-ignored"]
     names = [data.relative_to(folder) for data in directories]
     subprocess.run(["tar", "-czf", archive, *options, *names], cwd=folder, check=True)
-
-
-def _dkron(*words: str) -> None:
-    done = forked.run(["dkronpy", *words], {})
-    assert done.returncode == 0, done.stderr
 
 
 def _write_lines(path: Path, lines: set[str]) -> None:

@@ -16,6 +16,7 @@ from dkronpy.model.moving import Counterpart, OldRun, OldScheduler, Subject, Swi
 from dkronpy.model.units import SECOND
 from dkronpy.moving.schedulers.systemctl import ServiceManager
 from dkronpy.moving.schedulers.systemd import DRIVER
+from tests.conftest import sample
 from tests.support.systemd import Systemd, needs_systemd
 from tests.support.waiting import until
 
@@ -130,7 +131,7 @@ def die_after(monkeypatch: pytest.MonkeyPatch, last: str, subject: Subject, *, a
 
 
 @pytest.mark.parametrize(("stopping", "resuming"), [("disable", "enable"), ("stop", "start")])
-@pytest.mark.parametrize("reboot", [False, pytest.param(True, marks=pytest.mark.full)])
+@pytest.mark.parametrize("reboot", sample([False, True], False))
 def test_the_cuts_divide_the_fires_whenever_the_process_dies(
     timers: Timers, monkeypatch: pytest.MonkeyPatch, stopping: str, resuming: str, reboot: bool
 ) -> None:

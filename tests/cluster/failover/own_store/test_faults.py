@@ -16,6 +16,7 @@ import pytest
 from tests.cluster.failover.conftest import REPEATS, TAGS
 from tests.cluster.failover.judging import Fault, judge_fault, kill_leader, leader_and_others
 from tests.cluster.failover.test_clocks import leader_ahead
+from tests.conftest import sample
 from tests.support import small_disk
 from tests.support.cluster import Cluster, ClusterNode, Verdict
 from tests.support.network import Network
@@ -107,14 +108,8 @@ FAULTS: dict[str, tuple[Fault, float]] = {
     "two of three, back after 5 s": (two_killed, ENDLESS),
     "all, back after 5 s": (all_killed, ENDLESS),
     "rolling restart": (rolling_restart, 2.0),
-    "slow disk for 10 s": (slow_disk, 8.0),
 }
 """Each with the longest silence (s) that is allowed on a machine that has nothing else to do."""
-MARKS = {name: [pytest.mark.full] for name in FAULTS} | {
-    "kill -9 of both": [],
-    "all, back after 5 s": [],
-    "slow disk for 10 s": [pytest.mark.full, pytest.mark.needs("strace")],
-}
 
 
 def judge(cluster: Cluster, table: dict[str, list[Verdict]], fault: Fault, name: str, seed: int) -> Verdict:
@@ -124,11 +119,19 @@ def judge(cluster: Cluster, table: dict[str, list[Verdict]], fault: Fault, name:
 
 
 @pytest.mark.parametrize("seed", REPEATS)
-@pytest.mark.parametrize("name", [pytest.param(name, marks=MARKS[name]) for name in FAULTS])
+@pytest.mark.parametrize("name", sample(FAULTS, "kill -9 of both", "all, back after 5 s"))
 def test_no_run_is_missed_or_doubled(own: Cluster, table: dict[str, list[Verdict]], name: str, seed: int) -> None:
     fault, longest = FAULTS[name]
     own.start()
     assert judge(own, table, fault, name, seed).silent_at_most(longest)
+
+
+@pytest.mark.full
+@pytest.mark.needs("strace")
+@pytest.mark.parametrize("seed", REPEATS)
+def test_a_slow_disk_costs_no_run(own: Cluster, table: dict[str, list[Verdict]], seed: int) -> None:
+    own.start()
+    assert judge(own, table, slow_disk, "slow disk for 10 s", seed).silent_at_most(8.0)
 
 
 @pytest.mark.full
