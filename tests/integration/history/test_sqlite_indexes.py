@@ -87,6 +87,7 @@ async def test_no_statement_scans_or_sorts(path: Path) -> None:
 
 
 @pytest.mark.full
+@pytest.mark.timeout(900)  # writing them takes minutes beside other tests
 async def test_reads_the_newest_of_a_million_executions_quickly(path: Path) -> None:
     async with sqlite(path):
         pass
