@@ -53,7 +53,7 @@ def _must_learn(job: Job | None, parent: str, success: bool) -> bool:
 
 def start_dependents(board: Board, step: Step, now: int) -> None:
     """Start the dependent jobs of runs that have ended, while the step has room. A run waits until the edits of its
-    dependent jobs are adopted, because the adoption of other parents forgets which conditions were met."""
+    dependent jobs are adopted, because a job whose parents change forgets which conditions were met."""
     postponed: list[tuple[str, int]] = []
     while board.ended_runs and step.room(3):
         run = board.runs[board.ended_runs[0]]

@@ -191,8 +191,8 @@ class Outbox:
     # ---- results
 
     def record(self, delivery: Delivery, now: int) -> None:
-        """Record the result of an attempt, and when to try again. A success releases all that failed before, except
-        for what it has outdated."""
+        """Record the result of an attempt, and when to try again. A success withdraws what older notifications say
+        about the same topics, and releases all that failed before."""
         id, at, old = delivery.id, delivery.at, self.notifications.get(delivery.id)
         if old is None or old.ended:
             return
