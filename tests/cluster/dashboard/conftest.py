@@ -132,8 +132,18 @@ def _shared(tmp_path_factory: pytest.TempPathFactory) -> Generator[Dashboard]:
         yield Dashboard(browser, cluster, cluster.follower() if FULL else cluster.any())
 
 
+@pytest.fixture(scope="module")
+def _disable_jobs_afterwards(_shared: Dashboard) -> Generator[None]:
+    """Disable the jobs that a module leaves behind. Broken ones would push those of later tests off the overview, and
+    how many are broken depends on the time of day."""
+    yield
+    for job in _shared.server.call("GET", "/v1/jobs"):
+        if not job["disabled"]:
+            _shared.server.call("POST", f"/v1/jobs/{quote(job['name'])}/toggle")
+
+
 @pytest.fixture
-def dashboard(_shared: Dashboard) -> Generator[Dashboard]:
+def dashboard(_shared: Dashboard, _disable_jobs_afterwards: None) -> Generator[Dashboard]:
     """Fail a test whose page logs warnings, as it does when it tries to contact another site."""
     _shared.browser.open("about:blank")  # ends the requests of the previous test's page
     _shared.browser.complaints()
