@@ -272,15 +272,20 @@ def test_single_keys_reach_the_command(server: Records, home: Path) -> None:
 
 
 def test_ctrl_c_interrupts_once(server: Records, home: Path) -> None:
-    line = "trap 'n=$((n + 1)); echo caught; test $n = 2 && exit 9' INT; echo ready; while :; do sleep 0.1; done"
-    keys = iter([b"\x03", b"\x03"])
-    code, seen = in_terminal(
-        [*RECORD, "job", "--", "bash", "-c", line],
-        {**os.environ, "DKRON_API_URL": server.url},
-        lambda seen: next(keys, b"") if seen.endswith((b"ready\r\n", b"caught\r\n")) else b"",
+    """A signal from the terminal has no sender, unlike one that the recorder would pass on. The command is no shell,
+    because bash can lose a signal that arrives while it handles the one before."""
+    program = (
+        "import signal; signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGINT]); print('ready', flush=True)\n"
+        "for _ in range(2): print('caught from', signal.sigwaitinfo([signal.SIGINT]).si_pid, 'ready', flush=True)\n"
+        "raise SystemExit(9)"
     )
-    assert code == 9
-    assert seen.count(b"caught") == 2
+    keys = {1: b"\x03", 2: b"\x03"}
+    code, seen = in_terminal(
+        [*RECORD, "job", "--", sys.executable, "-c", program],
+        {**os.environ, "DKRON_API_URL": server.url},
+        lambda seen: keys.pop(seen.count(b"ready"), b""),
+    )
+    assert (code, seen.count(b"caught from 0")) == (9, 2), seen
 
 
 def test_delivers_when_the_server_is_back(home: Path) -> None:
