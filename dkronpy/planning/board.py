@@ -484,10 +484,7 @@ class Board(Definitions):
 
     def known_job(self, name: str) -> Job | None:
         """Return the adopted definition of a job, or else the one that is about to be."""
-        job = self.jobs.get(name)
-        if job is not None or (backlog := self.backlogs.get(name)) is None or not backlog.edits:
-            return job
-        return backlog.edits[-1].job
+        return self.jobs.get(name) or self.current(name)
 
     def folded_of(self, name: str) -> Folded:
         return self.folded.get(name, (0, 0))

@@ -82,8 +82,8 @@ def _is_resumed(board: Board, name: str, state: JobState, ended: Outage) -> bool
 def is_silent(board: Board, name: str) -> bool:
     """Whether nobody hears of a job's problems, because it is a shadow. While it has edits, the problem may be that of
     a later definition; adopting a shadow ends the outage anyway."""
-    job, backlog = board.jobs.get(name), board.backlogs.get(name)
-    return job is not None and job.shadow and not (backlog is not None and backlog.edits)
+    job = board.jobs.get(name)
+    return job is not None and job.shadow and not board.is_edited(name)
 
 
 def covers(outage: Outage | None, problem: Problem, node: str = "") -> bool:
