@@ -87,9 +87,10 @@ class EtcdUpkeep:
             return
         if state.leads:
             await asyncio.sleep(2 * TICK)  # the others ask for their turns meanwhile
-            if rules.others_defragment_first(state, here.fellows, self._quota):
-                return
         async with here.turn():
+            state = await here.etcd.client.state()  # it may have filled up, or lead now
+            if state.leads and rules.others_defragment_first(state, here.fellows, self._quota):
+                return
             await here.etcd.client.defragment()
             here.state = after = await here.etcd.client.state()
         log.info("defragmented etcd: %d MB instead of %d", after.size >> 20, state.size >> 20)

@@ -21,4 +21,6 @@ if __name__ == "__main__":
     # Nothing is freed before etcd is full, so all members fill up together, however slowly the test writes.
     upkeep.KEPT = float("inf")
     rules.crowded = lambda etcd, quota: etcd.full
+    fragmented = rules.fragmented
+    rules.fragmented = lambda etcd, quota: etcd.full and fragmented(etcd, quota)
     sys.exit(main())
