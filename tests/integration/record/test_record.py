@@ -235,13 +235,18 @@ def in_terminal(command: list[str], environment: dict[str, str], typed: Callable
         termios.tcsetwinsize(0, (30, 100))
         os.execvpe("sh", ["sh", "-c", 'trap : INT; "$@"; echo "code $?"', "sh", *command], environment)
     seen = b""
-    with suppress(OSError):
-        while data := os.read(terminal, 10_000):
-            seen += data
-            if keys := typed(seen):
-                os.write(terminal, keys)
-    os.close(terminal)
-    os.waitpid(pid, 0)
+    try:
+        with suppress(OSError):
+            while data := os.read(terminal, 10_000):
+                seen += data
+                if keys := typed(seen):
+                    os.write(terminal, keys)
+    except BaseException:  # a command that hangs must not outlive its test
+        os.killpg(pid, signal.SIGKILL)
+        raise
+    finally:
+        os.close(terminal)
+        os.waitpid(pid, 0)
     text, _, code = seen.rpartition(b"code ")
     return int(code), text
 
