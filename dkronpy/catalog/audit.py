@@ -123,7 +123,8 @@ class Auditor(Writer):
     async def _flush(self) -> None:
         """Write what has been noted. Raises StoreError."""
         while part := dict(list(self._unwritten.items())[:_AT_ONCE]):
-            await self._store.commit([], [Put(self._keys.audit_entry(id), encode(entry)) for id, entry in part.items()])
+            puts = [Put(self._keys.audit_entry(id), encode(entry)) for id, entry in part.items()]
+            await self._commit_unless_emptied([], puts)
             for id, entry in part.items():
                 if self._unwritten[id] is entry:
                     del self._unwritten[id]

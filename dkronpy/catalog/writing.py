@@ -11,12 +11,12 @@ from typing import Any, ClassVar, Final, Generic, NamedTuple, Self, TypeVar
 import msgspec
 
 from dkronpy.catalog.keys import RecordKind, encode
-from dkronpy.catalog.mirror import Mirror, Versioned
+from dkronpy.catalog.mirror import EMPTY, Mirror, Versioned
 from dkronpy.model.activity import MAX_DETAIL, Action, AuditEntry, ObjectKind, changed_fields
 from dkronpy.model.differences import FieldValues, differences
 from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.records import ConcurrencyGroup, Deed, Receipt
-from dkronpy.store.contract import Conflict, Delete, Guard, Operation, Put, Store
+from dkronpy.store.contract import Conflict, Delete, Guard, Operation, Put, Store, Unavailable
 
 # ---- Errors.
 
@@ -187,7 +187,7 @@ class Writer:
             guards = [Guard(receipt, 0), *guards]
             operations = [*operations, Put(receipt, encode(Receipt(keyed.digest, self._now(), deed)))]
         try:
-            revision = await self._store.commit(guards, operations)
+            revision = await self._commit_unless_emptied(guards, operations)
         except Conflict as conflict:
             if conflict.key == receipt:
                 raise AlreadyDone("", "a request with this Idempotency-Key has been carried out") from None
@@ -196,6 +196,22 @@ class Writer:
             return None
         await self._mirror.reached(revision)
         return revision
+
+    async def _commit_unless_emptied(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> int:
+        """Guards of absent keys also hold in a store that has come back empty. So a commit that has no others is
+        guarded by the epoch, too. Raises Unavailable if that is gone."""
+        if self._mirror.epoch is None or any(each.revision for each in guards):
+            return await self._store.commit(guards, operations)
+        key, revision = self._keys.epoch(), self._mirror.epoch.revision
+        while True:
+            try:
+                return await self._store.commit([*guards, Guard(key, revision)], operations)
+            except Conflict as conflict:
+                if conflict.key != key:
+                    raise
+            if (entry := await self._store.get(key)) is None:
+                raise Unavailable(EMPTY)
+            revision = entry.revision
 
     async def _confirm(self, key: str, mirrored: Versioned[Record] | None) -> bool:
         """Return whether the store still has a record as the mirror shows it, so that a write that changes nothing can

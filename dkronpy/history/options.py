@@ -24,8 +24,8 @@ def in_url() -> None:
 
 @dataclass(frozen=True, slots=True)
 class HistoryOptions:
-    """`url` is `sqlite:PATH`, the address of a database, or `store` for a history inside `store`. That is only begun if
-    the store has the key `landmark`, unless that is empty: a store without it has lost its content.
+    """`url` is `sqlite:PATH`, the address of a database, or `store` for a history inside `store`. That is only written
+    if the store has the key `landmark`, unless that is empty: a store without it has lost its content.
 
     `output_limit` and the password apply to databases. `password_file` is read for each connection, because passwords
     change."""

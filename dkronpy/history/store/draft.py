@@ -10,7 +10,7 @@ import msgspec
 from dkronpy.history.rules import outcome
 from dkronpy.history.store.keys import DayRecord, encode_output, encode_record
 from dkronpy.model.figures import JobFigures
-from dkronpy.store.contract import MAX_BYTES, MAX_PARTS, Conflict, Delete, Guard, Put
+from dkronpy.store.contract import MAX_BYTES, MAX_PARTS, Conflict, Delete, Guard, Put, Unavailable
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
@@ -163,27 +163,37 @@ def _length(key: str) -> int:
     return len(key) if key.isascii() else len(key.encode())
 
 
+async def not_emptied(store: Store, landmark: str) -> list[Guard]:
+    """Return guards that keep a commit of new keys out of a store that has lost its content, and with it the key
+    `landmark`. Without a landmark there are none. Raises Unavailable if it is gone already."""
+    if not landmark:
+        return []
+    if (found := await store.get(landmark)) is None:
+        raise Unavailable("the store is empty; restore it")
+    return [Guard(landmark, found.revision)]
+
+
 # ---- The jobs' figures in a key-value store: one key for each job, replaced only by newer figures.
 
 decode_figures: Final = msgspec.msgpack.Decoder(JobFigures).decode
 _encode: Final = msgspec.msgpack.Encoder().encode
 
 
-async def write_figures(store: Store, prefix: str, figures: Sequence[JobFigures]) -> None:
-    """Do `History.write_figures`, in as many commits as needed."""
+async def write_figures(store: Store, prefix: str, figures: Sequence[JobFigures], landmark: str) -> None:
+    """Do `History.write_figures`, in as many commits as needed. For `landmark` see `HistoryOptions`."""
     left = deque(figures)
     while left:
         batch: list[JobFigures] = []
-        size = 0
-        while left and len(batch) < MAX_PARTS // 2:
+        size = len(landmark.encode())
+        while left and len(batch) < (MAX_PARTS - 1) // 2:
             size += len(_encode(left[0])) + 2 * len((prefix + left[0].job).encode())  # the key is in a guard and a put
             if batch and size > MAX_BYTES:
                 break
             batch.append(left.popleft())
-        await _write(store, prefix, batch)
+        await _write(store, prefix, batch, landmark)
 
 
-async def _write(store: Store, prefix: str, batch: Sequence[JobFigures]) -> None:
+async def _write(store: Store, prefix: str, batch: Sequence[JobFigures], landmark: str) -> None:
     while True:
         stored = await _entries(store, prefix, [of.job for of in batch])
         guards: list[Guard] = []
@@ -192,6 +202,8 @@ async def _write(store: Store, prefix: str, batch: Sequence[JobFigures]) -> None
             if entry is None or decode_figures(entry.value).figures.age < of.figures.age:
                 guards.append(Guard(prefix + of.job, entry.revision if entry else 0))
                 puts.append(Put(prefix + of.job, _encode(of)))
+        if not any(stored):
+            guards += await not_emptied(store, landmark)
         try:
             if puts:
                 await store.commit(guards, puts)

@@ -27,7 +27,7 @@ from dkronpy.history.contract import (
 from dkronpy.history.database import AT_ONCE, Turns
 from dkronpy.history.output import last_of, read, with_chunk
 from dkronpy.history.rules import deleted, due, excess
-from dkronpy.history.store.draft import decode_figures, delete_figures, read_figures, write_figures
+from dkronpy.history.store.draft import decode_figures, delete_figures, not_emptied, read_figures, write_figures
 from dkronpy.history.store.keys import HistoryKeys, decode_output, encode_output, place
 from dkronpy.history.store.queries import Reader
 from dkronpy.history.store.writer import StoreWriter
@@ -204,8 +204,11 @@ class StoreHistory(History):
                 new = encode_output(with_chunk(old, chunk.offset, chunk.data, self._output_limit))
                 if not chunk.data or (stored is not None and new == stored.value):
                     return
+                guards = [Guard(key, stored.revision if stored else 0)]
+                if stored is None:
+                    guards += await not_emptied(self._store, self._landmark)
                 try:
-                    await self._store.commit([Guard(key, stored.revision if stored else 0)], [Put(key, new)])
+                    await self._store.commit(guards, [Put(key, new)])
                 except Conflict:  # another chunk of the same output has arrived
                     continue
                 return
@@ -276,7 +279,7 @@ class StoreHistory(History):
 
     async def write_figures(self, figures: Sequence[JobFigures]) -> None:
         with self._reading():
-            await write_figures(self._store, self._keys.figures, figures)
+            await write_figures(self._store, self._keys.figures, figures, self._landmark)
 
     async def figures_of(self, jobs: Collection[str]) -> dict[str, JobFigures]:
         with self._reading():

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from dkronpy.history.output import REPLACED, size_of, with_chunk
 from dkronpy.history.rules import keeps
-from dkronpy.history.store.draft import CommitDraft
+from dkronpy.history.store.draft import CommitDraft, not_emptied
 from dkronpy.history.store.keys import (
     DayRecord,
     JobRecords,
@@ -23,7 +23,7 @@ from dkronpy.history.store.keys import (
     decode_totals,
     encode_counter,
 )
-from dkronpy.store.contract import Conflict, Guard, OutcomeUnknown, Put, Unavailable
+from dkronpy.store.contract import Conflict, Guard, OutcomeUnknown, Put
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -75,11 +75,8 @@ class StoreWriter:
         """Put a new mark in the store and return its writer. The first mark needs the key `landmark`, if given."""
         stored = await store.get(keys.writer)
         guards = [Guard(keys.writer, stored.revision if stored else 0)]
-        if stored is None and landmark:
-            found = await store.get(landmark)
-            if found is None:
-                raise Unavailable("the store is empty; restore it")
-            guards.append(Guard(landmark, found.revision))
+        if stored is None:
+            guards += await not_emptied(store, landmark)
         mark = await store.commit(guards, [Put(keys.writer, uuid.uuid4().hex.encode())])
         totals = await store.get(keys.totals)
         counted = Counter(decode_totals(totals.value) if totals else {})

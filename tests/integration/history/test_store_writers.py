@@ -11,7 +11,7 @@ import pytest
 
 from dkronpy.history.contract import DayCount, HistoryError, HistoryFull, Query, Retention
 from dkronpy.history.store.history import StoreHistory
-from dkronpy.model.execution import Execution, State
+from dkronpy.model.execution import Execution, OutputChunk, State
 from dkronpy.model.figures import Figures, JobFigures
 from dkronpy.store.contract import MAX_BYTES, MAX_PARTS, Put, StoreAccess
 from dkronpy.store.etcd.store import EtcdStore
@@ -89,6 +89,10 @@ async def test_an_emptied_store_stays_empty() -> None:
     await history.open()
     with pytest.raises(HistoryError, match="the store is empty"):
         await history.write([run], [])
+    with pytest.raises(HistoryError, match="the store is empty"):
+        await history.write_figures([JobFigures("a", 1, 0, Figures(origin=1, changes=1))])
+    with pytest.raises(HistoryError, match="the store is empty"):
+        await history.write_output(OutputChunk(*run.key, 0, b"text"))
     assert (await store.list("")).entries == ()
     await store.commit([], [Put("dkron/leader/epoch", b"")])
     await history.write([run], [])

@@ -11,11 +11,14 @@ import pytest
 
 from dkronpy.catalog import audit as module
 from dkronpy.catalog.audit import OF_ADDRESS, OF_ALL, ROW, Auditor
+from dkronpy.catalog.keys import encode
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.writing import ORIGIN
 from dkronpy.model.activity import Action, AuditEntry, ObjectKind
+from dkronpy.model.records import Epoch
+from dkronpy.store.contract import Delete, Put
 from tests.support.memory_store import Fault, MemoryData, MemoryStore
-from tests.unit.catalog.server import NOW, server
+from tests.unit.catalog.server import KEYS, NOW, server
 
 
 class Clock:
@@ -110,4 +113,18 @@ async def test_acts_wait_for_the_store() -> None:
             await asyncio.sleep(0)
         assert not mirror.activity
         store.fault = lambda *_: None
+        await until(mirror, lambda: len(mirror.activity) == 1)
+
+
+async def test_acts_wait_until_an_emptied_store_is_restored(caplog: pytest.LogCaptureFixture) -> None:
+    epoch = Put(KEYS.epoch(), encode(Epoch(1, "s1", NOW)))
+    async with recording() as (acts, mirror, store, _):
+        await mirror.reached(await store.commit([], [epoch]))
+        await store.commit([], [Delete(epoch.key)])
+        refuse(acts, "192.0.2.1")
+        for _ in range(20):
+            await asyncio.sleep(0)
+        assert "can't record acts in the store, trying again: the store is empty" in caplog.text
+        assert not (await store.list("")).entries
+        await store.commit([], [epoch])
         await until(mirror, lambda: len(mirror.activity) == 1)
