@@ -34,6 +34,9 @@ def make_agent(request: pytest.FixtureRequest, tmp_path: Path) -> Generator[Call
         return made[-1]
 
     yield make
+    for agent in made:  # Agents may share a data directory, and a living one would restart the runner of another.
+        if agent.alive:
+            agent.kill()
     for agent in made:
         agent.clean_up()
 
