@@ -230,8 +230,8 @@ class Docker(Executor[DockerOptions]):
             state = (await engine.get_when_back(f"{path}/json"))["State"]
             if not state["Running"]:
                 return state
+            output = await _attach(engine, path)  # first, so that nothing is missing after the note
             print("dkron: the engine was restarted: some output may be missing here")
-            output = await _attach(engine, path)
 
     def _result(self, state: dict[str, Any]) -> int:
         """Return the exit code. Raises Failed if the container was killed for its memory.
