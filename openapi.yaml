@@ -5833,7 +5833,7 @@ components:
           items: {$ref: '#/components/schemas/StoreMember'}
           description: Empty for an outside store, and for a single server, which uses SQLite.
         tolerates: {type: integer, nullable: true, description: 'How many more of the `members` may fail. Null if there are none, and negative
-            without a majority.'}
+            without a majority. Members with a `problem` are not counted on.'}
         recoveries: {type: integer, description: How often the cluster was recovered or restored.}
     ComingOverlap:
       type: object
@@ -7612,7 +7612,7 @@ components:
     StoreMember:
       type: object
       description: A server that keeps the store in its etcd. What only a running one can say is null for the others.
-      required: [node, state, url, version, size, snapshot_at, problem]
+      required: [node, state, url, version, size, snapshot_at, problem, revision, decided_until]
       properties:
         node: {type: string}
         state:
@@ -7623,7 +7623,11 @@ components:
         version: {type: string, nullable: true}
         size: {type: integer, nullable: true, description: 'The bytes in its file, which count towards `etcd-quota`.'}
         snapshot_at: {type: string, format: date-time, nullable: true}
-        problem: {type: string}
+        problem: {type: string, description: Why it is unavailable or unhealthy; empty if it is neither.}
+        revision: {type: integer, nullable: true, description: 'How many changes its etcd has. Without a majority, the server with the highest
+            number is the best to recover.'}
+        decided_until: {type: string, format: date-time, nullable: true, description: Its data has the leader's decisions about all fires
+            up to this time.}
     Subject:
       type: object
       description: What a notification says about one job, or about an alarm.

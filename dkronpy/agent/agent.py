@@ -31,14 +31,14 @@ from dkronpy.agent.startup import (
     private_directory,
     statsd_sinks,
     tags_of,
-    with_zone,
+    with_tag,
     writing,
 )
 from dkronpy.agent.status import Health, Systemd, log_node
 from dkronpy.agent.watchdog import inquiry, standstill
 from dkronpy.agent.watchdog.watchdog import Watchdog
 from dkronpy.api.app import UPKEEP
-from dkronpy.api.context import Keyring
+from dkronpy.api.context import Keyring, Services
 from dkronpy.api.monitoring import metrics_app
 from dkronpy.api.waiting import waiting_app
 from dkronpy.catalog.mirror import ForeignValue
@@ -46,17 +46,19 @@ from dkronpy.config import ConfigError, Loaded, Settings, changes, reloaded
 from dkronpy.election import clocks
 from dkronpy.garbage import collect_only_new
 from dkronpy.gossip.codec.messages import Address
-from dkronpy.gossip.context import GossipError
+from dkronpy.gossip.context import GossipError, NameTakenError
 from dkronpy.gossip.gossip import Gossip, GossipSettings
 from dkronpy.gossip.profile import PROFILES
 from dkronpy.metrics import Metrics, statsd
 from dkronpy.metrics.gauges import DiskGauges
+from dkronpy.model import cluster_zone, store_id
 from dkronpy.model.limits import NO_LIMITS, Limits
 from dkronpy.model.member import Member, Peer
 from dkronpy.node import leader_session
+from dkronpy.node.cluster_fence import ClusterFence
 from dkronpy.node.node import Node
+from dkronpy.replication.advice import ClusterView
 from dkronpy.replication.files import Membership, ReplicationError
-from dkronpy.replication.rules import Standing
 from dkronpy.rpc import tls as rpc
 from dkronpy.rpc.dialer import Dialer, open_session
 from dkronpy.runner.protocol import RunnerError
@@ -150,6 +152,8 @@ class Agent:
             on_change=self._members_changed,
             on_event=self._hear,
         )
+        self._fence = ClusterFence(settings.data_dir / "cluster.id", self._nodes, self._announce)
+        """Only for a node that is no server: a server obeys the leader of its own store."""
         self._server: Server | None = None
         self._logging: set[asyncio.Task[None]] = set()
         """Tasks that log the status: the event loop alone does not keep them."""
@@ -162,8 +166,8 @@ class Agent:
                 self.members,
                 self._changed,
                 self._metrics,
-                self._gossip.keys,
-                lambda: self._gossip.rejection,
+                self._gossip,
+                self._announce,
             )
         self._checkup = Checkup(self._node, self._certificates, self._server, settings.data_dir)
         self._health = Health(self._checkup.faults)
@@ -191,9 +195,9 @@ class Agent:
     def peers(self) -> Sequence[Peer]:
         return [] if self._server is None else self._server.candidacy.peers()
 
-    def store_members(self) -> tuple[Membership, Sequence[Standing]]:
+    def store_members(self) -> tuple[Membership, ClusterView | None]:
         replication = self._replication
-        return (Membership(), []) if replication is None else (replication.here.membership, replication.here.members)
+        return (Membership(), None) if replication is None else (replication.here.membership, replication.view())
 
     async def remove(self, name: str) -> None:
         if self._replication is not None:
@@ -258,8 +262,10 @@ class Agent:
         except GossipError as error:
             raise StartError(f"{error}; choose another --bind-addr if it is taken") from error
         stack.callback(self._gossip.close)
-        self._announce()
         with writing(settings.data_dir):
+            if self._server is None:
+                self._fence.load()
+            self._announce()
             if self._server is not None:
                 await self._server.open(stack, dialer, self._checkup.faults)
             try:
@@ -303,7 +309,7 @@ class Agent:
                     await self._announce_leaving()
                 for task in tasks:
                     task.cancel()
-        except* (StartError, ForeignValue, ReplicationError) as errors:
+        except* (StartError, ForeignValue, ReplicationError, NameTakenError) as errors:
             for error in leaves(errors):
                 log.critical("%s", error)
             failed = True
@@ -331,12 +337,13 @@ class Agent:
 
     async def _serve_cluster(self, server: Server, group: asyncio.TaskGroup, listeners: AsyncExitStack) -> None:
         settings = self.settings
-        if not await self._wait_for_store(server, group):
+        services = server.services(self, lambda: self._health.issues, self._warnings)
+        if not await self._wait_for_store(server, services, group):
             self._supervisor.stopping()
             return
         collect_only_new()
         leading = needed(group, server.lead(), "leading", asked=self._stop.is_set)
-        api = server.api(self, lambda: self._health.issues, self._warnings)
+        api = server.api(services)
         await listen(listeners, api, settings.http_host, settings.http_port, self._certificates.api)
         if (address := settings.metrics_addr) is not None:
             scraped = metrics_app(self._metrics, jobs=settings.metrics_addr_jobs)
@@ -352,7 +359,7 @@ class Agent:
             log.warning("could not hand over the lead within %.0f s", HANDOVER)
             leading.cancel()
 
-    async def _wait_for_store(self, server: Server, group: asyncio.TaskGroup) -> bool:
+    async def _wait_for_store(self, server: Server, services: Services, group: asyncio.TaskGroup) -> bool:
         """Return whether the server is ready, or False if it is stopped first. While it waits for other servers, its
         HTTP port says why."""
         ready = group.create_task(server.ready(), name="load")
@@ -361,7 +368,7 @@ class Agent:
         await asyncio.wait([*either, others], return_when=asyncio.FIRST_COMPLETED)
         async with AsyncExitStack() as meanwhile:
             if not others.cancel():
-                app = waiting_app(server.waits_for)
+                app = waiting_app(server.waits_for, services)
                 await listen(meanwhile, app, self.settings.http_host, self.settings.http_port, self._certificates.api)
                 await asyncio.wait(either, timeout=WAITING, return_when=asyncio.FIRST_COMPLETED)
                 if not ready.done():
@@ -377,7 +384,7 @@ class Agent:
     def _rpc(self) -> web.Application:
         keys, name = self._gossip.keys, self.settings.node_name
         app = rpc.build(name)
-        app.router.add_get(leader_session.PATH, leader_session.handler(self._node, keys))
+        app.router.add_get(leader_session.PATH, leader_session.handler(self._node, keys, self._admit_leader))
         app.router.add_get(clocks.PATH, clocks.handler(name, keys))
         app.router.add_get(inquiry.PATH, inquiry.handler(name, keys, self._checkup.report))
         app.router.add_get(leaving.PATH, leaving.handler(name, keys, self.leave))
@@ -391,11 +398,25 @@ class Agent:
     async def _join(self) -> None:
         await join(self._gossip, self.settings)
 
+    def _admit_leader(self, store: store_id.StoreId) -> str | None:
+        """Return why this node takes no orders from the leader of that store, or None."""
+        if self._server is None:
+            return self._fence.admit(store)
+        return (
+            "the node is a server with an outside store"
+            if self._replication is None
+            else self._replication.admit(store)
+        )
+
     def _announce(self) -> None:
-        """Tell the cluster this node's tags, and what it can run."""
+        """Tell the cluster this node's tags, what it can run, and which store it belongs to."""
         tags = tags_of(self.settings, self._executors.announced)
+        if self._server is not None:
+            tags = with_tag(tags, cluster_zone.TAG, local_zone())
+        if (store := self._fence.obeyed if self._replication is None else self._replication.store_id) is not None:
+            tags = with_tag(tags, store_id.TAG, str(store))
         try:
-            self._gossip.set_tags(tags if self._server is None else with_zone(tags, local_zone()))
+            self._gossip.set_tags(tags)
         except GossipError as error:
             log.error("the new tags are invalid, the old ones stay in use: %s", error)
             self._checkup.invalid_settings = [f"the tags are invalid: {error}"]

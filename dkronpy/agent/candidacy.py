@@ -11,6 +11,7 @@ from dkronpy.config import Settings
 from dkronpy.election.claims import LEASE, Claims
 from dkronpy.election.election import Election, ElectionConnections, Message, peers
 from dkronpy.election.leadership import Leadership, Term
+from dkronpy.election.raft import TICK
 from dkronpy.model.member import Member, MemberStatus, Peer
 from dkronpy.model.records import Epoch
 from dkronpy.replication.server import Replication
@@ -53,9 +54,12 @@ class Candidacy:
         self.leadership = new_leadership(None)
 
     async def run(self, dialer: Dialer, keys: Keys) -> None:
-        """Take part until `stop`."""
+        """Take part until `stop`, except while this server is barred from leading."""
         while not self._stopping:
             self._election = None
+            if self._replication is not None and self._replication.barred:
+                await asyncio.sleep(TICK)
+                continue
             if self._shared:
                 connections = ElectionConnections(
                     dialer, self._name, keys, lambda peer, up: self.leadership.connection_changed(peer, up)

@@ -10,6 +10,7 @@ from contextlib import AsyncExitStack
 from typing import Any
 
 from aiohttp import web
+from msgspec.structs import replace
 
 from dkronpy.agent import drill, moving
 from dkronpy.agent.activity_log import ActivityLog
@@ -35,6 +36,7 @@ from dkronpy.dsari.trigger_watcher import TriggerDirectory, TriggerWatcher
 from dkronpy.election import election as election_connections
 from dkronpy.election.claims import Claims
 from dkronpy.election.clocks import Clocks, compare, compare_once
+from dkronpy.gossip.gossip import Gossip
 from dkronpy.history.contract import History, HistoryError
 from dkronpy.importing.crontab_pasted import read_pasted
 from dkronpy.leader.commit import Resources
@@ -52,10 +54,10 @@ from dkronpy.notify.gathering import Gatherer
 from dkronpy.notify.messenger import Messenger
 from dkronpy.replication import survey
 from dkronpy.replication.files import ReplicationError, Stage
+from dkronpy.replication.gauges import StoreGauges
 from dkronpy.replication.history import history as replicated
 from dkronpy.replication.server import Neighbours, Replication
 from dkronpy.replication.situation import Situation, introduction
-from dkronpy.rpc.channel import Keys as RpcKeys
 from dkronpy.rpc.dialer import Dialer
 from dkronpy.rpc.tls import Handler
 from dkronpy.standby.copier import Copier
@@ -69,8 +71,7 @@ COMPARING = 1.0
 
 class Server:
     """Builds and connects the parts. `members` returns the nodes that are known; `changed` is set when they may have
-    changed. `everybody` also returns the members that run other programs. `rpc_keys` returns the cluster's keys, and
-    `rejection` that of gossip."""
+    changed. `everybody` also returns the members that run other programs. `announce` updates the node's tags."""
 
     def __init__(
         self,
@@ -80,19 +81,21 @@ class Server:
         everybody: Callable[[], Sequence[Member]],
         changed: asyncio.Event,
         metrics: Metrics,
-        rpc_keys: RpcKeys,
-        rejection: Callable[[], str | None],
+        gossip: Gossip,
+        announce: Callable[[], None],
     ) -> None:
         self._settings = settings
         self._node = node
         self._known = members
         self._changed = changed
         self._metrics = metrics
-        self._rpc_keys = rpc_keys
+        self._rpc_keys = rpc_keys = gossip.keys
+        self._announce = announce
+        self._node_faults: Callable[[], Faults] = dict
         at_start = settings()
         self._keys = Keys(at_start.keyspace)
         embedded = at_start.backend is Backend.EMBEDDED
-        here = Situation(at_start, members, rpc_keys, self._is_used) if embedded else None
+        here = Situation(at_start, members, rpc_keys, self._cluster_time) if embedded else None
         self._store = MonitoredStore(make_store(at_start) if here is None else here.store)
         metrics.store_failing.set_function(lambda: self._store.failing_seconds)
         self.mirror = Mirror(self._store, self._keys)
@@ -105,9 +108,21 @@ class Server:
         self._history: History = self._replicated or make_history(
             at_start, self._store, landmark=self._keys.epoch(), output_limit=kept
         )
-        neighbours = Neighbours(self.mirror, self._replicated, rejection, self._store_moved, changed.set)
-        self.replication = None if here is None else Replication(here, neighbours)
+        self.replication: Replication | None = None
         """None with an outside store."""
+        if here is not None:
+            here.mirror = self.mirror
+            neighbours = Neighbours(
+                self._replicated,
+                gossip,
+                leading=self.leading,
+                faults=lambda: self._node_faults(),
+                moved=self._store_moved,
+                seated=changed.set,
+                reviewed=self._store_reviewed,
+            )
+            self.replication = Replication(here, neighbours)
+            metrics.registry.register(StoreGauges(self.replication.view, at_start.etcd_quota, self._cluster_time))
         self._job_json = JobJson(self.mirror, time.time_ns)
         metrics.registry.register(ClusterGauges(self.leading, self.mirror, members, self._node_offsets, time.time_ns))
         self._clocks = Clocks()
@@ -169,7 +184,7 @@ class Server:
 
     async def open(self, stack: AsyncExitStack, dialer: Dialer, faults: Callable[[], Faults]) -> None:
         """Open the store and the history. `faults` are the node's. Raises StartError."""
-        self._dialer = dialer
+        self._dialer, self._node_faults = dialer, faults
         self.drilled = drill.Drilled(self._settings, self._catalog, dialer, self._rpc_keys, self.leading, faults)
         stack.callback(self._failure_log.close)
         stack.push_async_callback(self._liaison.close)
@@ -210,10 +225,12 @@ class Server:
     def lanes(self) -> dict[str, Handler]:
         """Return what a server adds to the RPC port, by path."""
         settings, keys = self._settings(), self._rpc_keys
-        outside = survey.Stands(introduction(settings, Stage.OUTSIDE, time.time_ns()))
+        outside = introduction(settings, Stage.OUTSIDE, time.time_ns())
 
         async def reply(request: survey.Request) -> survey.Reply:
-            return outside if self.replication is None else await self.replication.reply(request)
+            if self.replication is None:
+                return survey.Stands(replace(outside, leads=self.leading()))
+            return await self.replication.reply(request)
 
         return {
             election_connections.PATH: election_connections.handler(settings.node_name, keys, self.candidacy.received),
@@ -225,12 +242,11 @@ class Server:
 
     # ---- the store
 
-    def _is_used(self) -> bool:
-        """Whether the store may have anything that users have put there."""
-        mirror = self.mirror
-        named = (mirror.jobs, mirror.channels, mirror.secrets, mirror.roles, mirror.tokens, mirror.calendars)
-        chosen = mirror.zone is not None and mirror.zone.by and not mirror.zone.follows
-        return not mirror.loaded.is_set() or any((*named, mirror.concurrency_groups, mirror.settings, chosen))
+    def _store_reviewed(self) -> None:
+        assert self.replication is not None, "only an embedded store is reviewed"
+        self._announce()
+        if self.replication.barred:
+            self.candidacy.restart()
 
     def _store_moved(self) -> None:
         assert self.replication is not None, "only an embedded store moves"
@@ -284,8 +300,9 @@ class Server:
             compare_clock=self._check_clock,
             find_role=self._liaison.find_role,
         )
+        store = None if self.replication is None else self.replication.here.membership.store_id
         self._term = LeaderTerm(
-            resources, epoch, self._node, self._dialer, self._rpc_keys, self._changed, self._mover.lead
+            resources, epoch, self._node, self._dialer, self._rpc_keys, self._changed, self._mover.lead, store
         )
         return self._term
 
@@ -312,37 +329,50 @@ class Server:
 
     def faults(self) -> Faults:
         """Return what is wrong with this server, by part."""
-        lead = self.candidacy.fault or self._successor.hindrance()
-        if lead is None and self.leader() is None:
-            lead = "no server leads: no run starts"
         store = (self.replication and self.replication.fault()) or self.mirror.fault
+        lead = self._lead_fault()
         alone = {"store": store, "clock": self._clocks.fault(time.monotonic()), "lead": lead}
         leader = self._term.faults if self.candidacy.leadership.epoch and self._term is not None else ()
         return {"leader": leader} | {part: [fault] for part, fault in alone.items() if fault is not None}
 
-    def api(
-        self, cluster: Cluster, issues: Callable[[], Sequence[str]], warnings: Callable[[], Sequence[str]]
-    ) -> web.Application:
+    def _lead_fault(self) -> str | None:
+        """Return why the cluster does not have exactly one leader, as far as this server can tell."""
+        replication = self.replication
+        rivalry = None if replication is None else replication.barred or replication.second_leader()
+        if fault := rivalry or self.candidacy.fault or self._successor.hindrance():
+            return fault
+        if self.leader() is not None:
+            return None
+        if replication is not None and replication.leaders():
+            return f"this server does not follow the leader, {replication.leaders()[0].name}: runs start without it"
+        if self.mirror.fault is not None:
+            return "this server sees no leader: if the other servers see none either, no run starts"
+        return "no server leads: no run starts"
+
+    def api(self, services: Services) -> web.Application:
         """Return the application of the HTTP port."""
-        return api.build(
-            Services(
-                settings=self._settings,
-                mirror=self.mirror,
-                catalog=self._catalog,
-                messenger=self._messenger,
-                history=self._history,
-                cluster=cluster,
-                metrics=self._metrics,
-                now=time.time_ns,
-                faults=issues,
-                warnings=warnings,
-                stale_since=lambda: None if self.mirror.healthy else self.mirror.last_change,
-                sources=lambda: [] if self.job_directory is None else [self.job_directory.report],
-                ask_server=self.drilled.ask,
-                refresh_comparisons=self._mover.refresh,
-                read_crontab=read_pasted,
-            ),
-            self._job_json,
+        return api.build(services, self._job_json)
+
+    def services(
+        self, cluster: Cluster, issues: Callable[[], Sequence[str]], warnings: Callable[[], Sequence[str]]
+    ) -> Services:
+        """Return the parts that the API uses."""
+        return Services(
+            settings=self._settings,
+            mirror=self.mirror,
+            catalog=self._catalog,
+            messenger=self._messenger,
+            history=self._history,
+            cluster=cluster,
+            metrics=self._metrics,
+            now=time.time_ns,
+            faults=issues,
+            warnings=warnings,
+            stale_since=lambda: None if self.mirror.healthy else self.mirror.last_change,
+            sources=lambda: [] if self.job_directory is None else [self.job_directory.report],
+            ask_server=self.drilled.ask,
+            refresh_comparisons=self._mover.refresh,
+            read_crontab=read_pasted,
         )
 
     async def log_status(self) -> None:

@@ -21,7 +21,6 @@ from dkronpy.discovery.search import ProviderSearch, announce
 from dkronpy.gossip.profile import pauses
 from dkronpy.gossip.serf.members import TagsError, encode_tags
 from dkronpy.metrics.statsd import Statsd
-from dkronpy.model import cluster_zone
 from dkronpy.model.member import EXECUTORS, Member
 from dkronpy.model.units import SECOND
 from dkronpy.net.hosts import join_host_port
@@ -155,9 +154,9 @@ def tags_of(settings: Settings, executors: Sequence[str]) -> dict[str, str]:
     return {**tags, EXECUTORS: ",".join(fitting)} if fitting else tags
 
 
-def with_zone(tags: dict[str, str], timezone: str) -> dict[str, str]:
-    """Return a server's tags with its time zone, if that fits."""
-    longer = {**tags, cluster_zone.TAG: timezone}
+def with_tag(tags: dict[str, str], name: str, value: str) -> dict[str, str]:
+    """Return the tags with one that the node can do without, if it fits."""
+    longer = {**tags, name: value}
     return longer if _fit(longer) else tags
 
 

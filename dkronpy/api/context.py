@@ -29,8 +29,8 @@ from dkronpy.model.pasted import PastedCrontab, PastedLines
 from dkronpy.model.records import SourceReport
 from dkronpy.notify.messenger import Messenger
 from dkronpy.planning.exclusions import Exclusions
+from dkronpy.replication.advice import ClusterView
 from dkronpy.replication.files import Membership
-from dkronpy.replication.rules import Standing
 
 # ---- The parts of the agent that the API uses.
 
@@ -66,8 +66,8 @@ class Cluster(Protocol):
         """Return the servers that take part in the election."""
         ...
 
-    def store_members(self) -> tuple[Membership, Sequence[Standing]]:
-        """Return what this server knows of its embedded store, and the members that answer."""
+    def store_members(self) -> tuple[Membership, ClusterView | None]:
+        """Return what this server knows of its embedded store and of the other servers; None for an outside store."""
         ...
 
     async def remove(self, name: str) -> None:

@@ -9,14 +9,13 @@ from aiohttp import web
 
 from dkronpy.api.access import by, needs
 from dkronpy.api.answers import Problem, answer
-from dkronpy.api.context import Context
+from dkronpy.api.context import Context, Services
 from dkronpy.api.shapes import Timestamp, time_or_null
 from dkronpy.model.access import Need
 from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.member import MemberStatus
-from dkronpy.replication import rules
+from dkronpy.replication.advice import ClusterView
 from dkronpy.replication.files import ReplicationError, Seat
-from dkronpy.replication.rules import Standing
 
 
 class StoreMemberShape(msgspec.Struct, frozen=True):
@@ -32,6 +31,11 @@ class StoreMemberShape(msgspec.Struct, frozen=True):
     """The bytes in its file, which count towards `etcd-quota`."""
     snapshot_at: Timestamp | None
     problem: str
+    """Why it is unavailable or unhealthy; empty if it is neither."""
+    revision: int | None
+    """How many changes its etcd has. Without a majority, the server with the highest number is the best to recover."""
+    decided_until: Timestamp | None
+    """Its data has the leader's decisions about all fires up to this time."""
 
 
 class ClusterStoreShape(msgspec.Struct, frozen=True):
@@ -41,7 +45,8 @@ class ClusterStoreShape(msgspec.Struct, frozen=True):
     members: list[StoreMemberShape]
     """Empty for an outside store, and for a single server, which uses SQLite."""
     tolerates: int | None
-    """How many more of the `members` may fail. Null if there are none, and negative without a majority."""
+    """How many more of the `members` may fail. Null if there are none, and negative without a majority. Members with a
+    `problem` are not counted on."""
     recoveries: int
     """How often the cluster was recovered or restored."""
 
@@ -56,13 +61,7 @@ class ServerRoutes:
 
     @needs(Need.VIEW_ALL)
     async def store(self, request: web.Request) -> web.Response:
-        membership, members = self._cluster.store_members()
-        by_name, voters = {member.name: member for member in members}, membership.voters
-        seats = sorted(membership.seats, key=lambda seat: seat.name)
-        tolerates = rules.tolerated(len(voters), len(rules.absent(membership, members))) if voters else None
-        shapes = [_shape(seat, by_name.get(seat.name)) for seat in seats]
-        backend = str(self._services.settings().backend)
-        return answer(request, ClusterStoreShape(backend, shapes, tolerates, membership.generation))
+        return answer(request, store_shape(self._services))
 
     @needs(Need.ADMIN)
     async def remove(self, request: web.Request) -> web.Response:
@@ -80,8 +79,20 @@ class ServerRoutes:
         return web.Response(status=204)
 
 
-def _shape(seat: Seat, server: Standing | None) -> StoreMemberShape:
+def store_shape(services: Services) -> ClusterStoreShape:
+    """Return the store as this server sees it."""
+    membership, view = services.cluster.store_members()
+    backend = str(services.settings().backend)
+    if view is None:
+        return ClusterStoreShape(backend, [], None, 0)
+    shapes = [_shape(seat, view) for seat in sorted(membership.seats, key=lambda seat: seat.name)]
+    return ClusterStoreShape(backend, shapes, view.tolerates, membership.generation)
+
+
+def _shape(seat: Seat, view: ClusterView) -> StoreMemberShape:
+    server = next((member for member in view.members if member.name == seat.name), None)
     etcd = None if server is None else server.etcd
+    progress = None if server is None else server.progress
     if etcd is not None and etcd.quorum:
         state = "leader" if etcd.leads else "follower"
     else:
@@ -93,5 +104,7 @@ def _shape(seat: Seat, server: Standing | None) -> StoreMemberShape:
         None if etcd is None else etcd.version,
         None if etcd is None else etcd.size,
         None if server is None else time_or_null(server.snapshot),
-        "does not answer" if server is None else server.problem,
+        view.trouble_of(seat.name),
+        None if progress is None else progress.revision,
+        None if progress is None else time_or_null(progress.decided),
     )

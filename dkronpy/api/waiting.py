@@ -1,4 +1,4 @@
-"""What a server answers until it has a store: why it waits. It can't check tokens yet, and needs none for that."""
+"""What a server answers until it has a store: why it waits, and without a majority how far each server is."""
 
 from __future__ import annotations
 
@@ -8,11 +8,26 @@ from aiohttp import web
 from msgspec import UNSET
 
 from dkronpy.api.answers import Problem, answer
+from dkronpy.api.auth import Gate
+from dkronpy.api.callers import Callers
+from dkronpy.api.context import Services
 from dkronpy.api.monitoring import HealthShape, LivenessShape
+from dkronpy.api.servers import store_shape
+from dkronpy.model.access import Need
 
 
-def waiting_app(reason: Callable[[], str]) -> web.Application:
+def waiting_app(reason: Callable[[], str], services: Services) -> web.Application:
     """Return the application of the HTTP port."""
+    gate, callers = Gate(services.settings), Callers(services)
+
+    async def may_see_store(request: web.Request) -> bool:
+        """Without its store, the server only knows the tokens of its token file."""
+        if request.method != "GET" or await gate.rejection(request, services.settings()) is not None:
+            return False
+        try:
+            return callers.find(request).access.allows(Need.VIEW_ALL)
+        except Problem:
+            return False
 
     async def handle(request: web.Request) -> web.Response:
         if request.path == "/liveness":
@@ -20,6 +35,10 @@ def waiting_app(reason: Callable[[], str]) -> web.Application:
         elif request.path == "/health":
             health = HealthShape("unhealthy", False, None, "unavailable", UNSET, [reason()], UNSET, UNSET, UNSET)
             response = answer(request, health, status=503)
+        elif (
+            request.path == "/v1/store" and (store_shape(services).tolerates or 0) < 0 and await may_see_store(request)
+        ):
+            response = answer(request, store_shape(services))
         else:
             response = Problem(503, f"this server is not ready: {reason()}", headers={"Retry-After": "1"}).response()
         response.force_close()  # the API takes over the port

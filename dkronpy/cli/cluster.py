@@ -21,9 +21,10 @@ from dkronpy.cli.members import (
 from dkronpy.cli.node_impact import impact_notes
 from dkronpy.cli.output import Column, Field, Listing, pairs, state_style
 from dkronpy.cli.parser import add_command, add_group
+from dkronpy.cli.servers import note_survivors
 from dkronpy.cli.silences import silence_fields
 from dkronpy.cli.terminal import show_time
-from dkronpy.client import NotFound, Unreachable, Untrusted
+from dkronpy.client import NotFound, Unavailable, Unreachable, Untrusted
 from dkronpy.net.hosts import join_host_port
 
 if TYPE_CHECKING:
@@ -43,6 +44,7 @@ _OWN_TAGS: Final = frozenset(
         "dkron_server",
         "dkron_version",
         "dkron_rpc_addr",
+        "dkron_store",
         "dkron_timezone",
         "role",
         "server",
@@ -172,7 +174,12 @@ def _kept_quiet(context: Context) -> tuple[list[Silence], list[str]]:
 
 
 def list_members(context: Context, _arguments: Namespace) -> Exit:
-    members, leader = context.client.members(), context.client.health()[1].get("leader_name")
+    try:
+        members = context.client.members()
+    except Unavailable:
+        note_survivors(context)
+        raise
+    leader = context.client.health()[1].get("leader_name")
 
     def role(member: Member) -> str:
         if member["Name"] == leader:
@@ -192,6 +199,8 @@ def list_members(context: Context, _arguments: Namespace) -> Exit:
         ("Name", "Addr", "Port", "statusText", "Tags"),
     )
     context.output.rows(members, listing, "No members.")
+    if leader is None:
+        note_survivors(context)
     return Exit.OK
 
 

@@ -9,22 +9,26 @@ from dkronpy.cli import joining
 from dkronpy.cli.agent_options import load_config
 from dkronpy.cli.context import CommandError, Exit
 from dkronpy.cli.members import remove_node
-from dkronpy.cli.output import Column, Format, Listing, state_style
+from dkronpy.cli.output import Column, Format, Listing, plain, state_style
 from dkronpy.cli.parser import add_command, add_group
-from dkronpy.cli.terminal import show_relative
+from dkronpy.cli.terminal import show_relative, show_time
+from dkronpy.client import Refused
 
 if TYPE_CHECKING:
     from argparse import Namespace
+    from collections.abc import Iterator
 
     from dkronpy.cli.context import Context
     from dkronpy.cli.parser import Subcommands
     from dkronpy.client import StoreMember
+    from dkronpy.replication.control import RecoveryPlan
 
 _RECOVER: Final = """\
 Run this on one surviving server's machine, as the server's user, while the server runs. It continues alone, and \
 servers that come back or are new join it.
-What the other servers have stored without this one is lost. Make sure that they are down: a majority that is only \
-cut off goes on as well, and jobs run twice until they meet."""
+The command first says what may be lost and which fires may run again. It refuses while other servers answer at \
+their addresses, or if one of them has newer data. Make sure that the others are down: a majority that is only cut \
+off goes on as well, and jobs run twice until they meet."""
 
 
 def add_commands(commands: Subcommands) -> None:
@@ -51,27 +55,45 @@ def add_commands(commands: Subcommands) -> None:
     recover.add_argument("--data-dir", metavar="DIR", help="the server's data directory (default: as for dkron agent)")
     recover.add_argument("--config", metavar="FILE", help="the server's configuration file, if it names that directory")
     recover.add_argument("--snapshot", metavar="FILE", type=Path, help="go back to this file of DATA-DIR/snapshots")
+    recover.add_argument(
+        "--paused", action="store_true", help="start no run until dkron unpause, and skip the late fires"
+    )
+    recover.add_argument(
+        "--force", action="store_true", help="recover although other servers answer, or have newer data"
+    )
     recover.add_argument("--yes", action="store_true", help="do not ask")
 
 
 def show_store(context: Context, _arguments: Namespace) -> Exit:
+    """Show the members of the store. Without a majority, show how new the data of each is instead of its details."""
+
     def size(member: StoreMember) -> str:
         return "" if member["size"] is None else f"{member['size'] / (1 << 20):.1f} MB"
 
+    def decided(member: StoreMember) -> str:
+        return show_relative(member.get("decided_until"), context.now)
+
+    store = context.client.store()
+    tolerates = store["tolerates"]
+    details = (
+        Column("ETCD", lambda member: member["version"] or "", rank=2),
+        Column("SIZE", size, rank=3),
+    )
+    age = (
+        Column("REVISION", lambda member: str(member.get("revision") or ""), whole=True),
+        Column("LAST DECISION", decided, rank=1),
+    )
     listing = Listing(
         (
             Column("NODE", lambda member: member["node"], whole=True),
             Column("STORE", lambda member: member["state"], style=state_style),
             Column("ADDRESS", lambda member: member["url"].removeprefix("https://"), rank=4),
-            Column("ETCD", lambda member: member["version"] or "", rank=2),
-            Column("SIZE", size, rank=3),
+            *(age if (tolerates or 0) < 0 else details),
             Column("SNAPSHOT", lambda member: show_relative(member["snapshot_at"], context.now), rank=5),
             Column("PROBLEM", lambda member: member["problem"], rank=1),
         ),
-        ("node", "state", "url", "version", "size", "snapshot_at", "problem"),
+        ("node", "state", "url", "version", "size", "snapshot_at", "problem", "revision", "decided_until"),
     )
-    store = context.client.store()
-    tolerates = store["tolerates"]
     if context.output.form.structured:
         context.output.data(store)
     elif tolerates is None:
@@ -84,11 +106,34 @@ def show_store(context: Context, _arguments: Namespace) -> Exit:
             context.output.line(
                 "The store has no majority." if tolerates < 0 else f"Servers that may fail: {tolerates}"
             )
+            for member in store["members"]:  # the table cuts them short
+                if member["problem"] and member["problem"] != "does not answer":
+                    context.output.line(plain(f"{member['node']}: {member['problem']}"))
     return Exit.UNREACHABLE if tolerates is not None and tolerates < 0 else Exit.OK
 
 
+def note_survivors(context: Context) -> None:
+    """If the store has no majority, say which servers answer, and how new their data is."""
+    try:
+        store = context.client.store()
+    except Refused:  # the server is starting, or the caller may not see the store; that was not what they asked for
+        return
+    if (store["tolerates"] or 0) >= 0:
+        return
+    context.output.flush()
+    context.note("The store has no majority. Its members:")
+    for member in store["members"]:
+        revision, decided = member.get("revision"), member.get("decided_until")
+        state = member["problem"] if revision is None else _progress(revision, decided)
+        context.note(plain(f"  {member['node']}: {state}"))
+
+
+def _progress(revision: int, decided: str | None) -> str:
+    return f"revision {revision}" + (f", decisions up to {show_time(decided)}" if decided else "")
+
+
 def recover_cluster(context: Context, arguments: Namespace) -> Exit:
-    from dkronpy.replication.control import ask_to_recover
+    from dkronpy.replication.control import Recover, ask_to_recover
     from dkronpy.replication.files import DataDirectory, ReplicationError
 
     if arguments.data_dir:
@@ -97,13 +142,48 @@ def recover_cluster(context: Context, arguments: Namespace) -> Exit:
         data_dir = load_config([f"--config={arguments.config}"] if arguments.config else []).settings.data_dir
     if arguments.snapshot is not None and not arguments.snapshot.is_file():
         raise CommandError(f"--snapshot: no such file: {arguments.snapshot}", Exit.USAGE)
-    lost = "the other servers have stored without it" if arguments.snapshot is None else "is newer than the snapshot"
+    file = None if arguments.snapshot is None else str(arguments.snapshot.absolute())
+
+    def ask(*, dry_run: bool) -> RecoveryPlan:
+        try:
+            return ask_to_recover(DataDirectory(data_dir), Recover(dry_run, file, arguments.paused, arguments.force))
+        except ReplicationError as error:
+            raise CommandError(str(error)) from error
+
+    plan = ask(dry_run=not arguments.yes)
+    for line in _consequences(plan, file, paused=arguments.paused):
+        context.note(plain(line))
     if not arguments.yes:
-        context.note(f"The server in {data_dir} will continue alone. What {lost} is lost.")
         context.confirm("Are the missing servers down, and not just cut off?")
-    try:
-        ask_to_recover(DataDirectory(data_dir), arguments.snapshot)
-    except ReplicationError as error:
-        raise CommandError(str(error)) from error
-    context.output.done({"recovered": str(data_dir)}, "Recovered: this server leads alone now, until others join it.")
+        ask(dry_run=False)
+    message = "Recovered: this server leads alone now, until others join it."
+    if arguments.paused:
+        message += "\nScheduling and notifications are paused. To resume them: dkron unpause"
+    context.output.done({"recovered": str(data_dir), "paused": arguments.paused}, message)
     return Exit.OK
+
+
+def _consequences(plan: RecoveryPlan, snapshot: str | None, *, paused: bool) -> Iterator[str]:
+    """Yield which server has the newest data, what may be lost, and which fires may run again."""
+    from dkronpy.model.times import rfc3339
+
+    for server in plan.servers:
+        if (progress := server.progress) is None:
+            yield f"{server.name}: no data can be reached"
+        else:
+            decided = rfc3339(progress.decided) if progress.decided else None
+            yield f"{server.name}: {_progress(progress.revision, decided)}"
+    revisions = {server.name: server.progress.revision for server in plan.servers if server.progress is not None}
+    if snapshot is None and revisions and revisions.get(plan.name) == max(revisions.values()):
+        yield f"Of the servers that answer, {plan.name} has the newest data."
+    source = "its own data" if snapshot is None else f"the snapshot {snapshot}"
+    decided = f", which has the decisions up to {show_time(rfc3339(plan.decided))}" if plan.decided else ""
+    yield f"{plan.name} continues alone with {source}{decided}."
+    lost = "What the other servers have stored without it" if snapshot is None else "What is newer than the snapshot"
+    yield f"{lost} is lost: changes of jobs and settings, and results."
+    if not plan.fires:
+        yield "No fire since then is within its catch-up window, so none runs again."
+        return
+    more = f" and {plan.jobs - len(plan.named)} more" if plan.jobs > len(plan.named) else ""
+    fate = "--paused skips them" if paused else "They start now, even if they have run; --paused would skip them"
+    yield f"Fires since then within their catch-up window: {plan.fires}, of {', '.join(plan.named)}{more}. {fate}."

@@ -233,7 +233,8 @@ class ClusterStore(TypedDict):
     members: list[StoreMember]
     """Empty for an outside store, and for a single server, which uses SQLite."""
     tolerates: int | None
-    """How many more of the `members` may fail. Null if there are none, and negative without a majority."""
+    """How many more of the `members` may fail. Null if there are none, and negative without a majority. Members with a
+    `problem` are not counted on."""
     recoveries: int
     """How often the cluster was recovered or restored."""
 
@@ -1151,6 +1152,11 @@ class StoreMember(TypedDict):
     """The bytes in its file, which count towards `etcd-quota`."""
     snapshot_at: str | None
     problem: str
+    """Why it is unavailable or unhealthy; empty if it is neither."""
+    revision: int | None
+    """How many changes its etcd has. Without a majority, the server with the highest number is the best to recover."""
+    decided_until: str | None
+    """Its data has the leader's decisions about all fires up to this time."""
 
 
 class Subject(TypedDict):

@@ -236,6 +236,21 @@ class Gossip:
         self.rejection = "" if joined else self._rejection
         return joined
 
+    def missing(self) -> list[Address]:
+        """Return the addresses of the members from before the restart that don't count as alive, in random order."""
+        alive = {member.name for member in self.members() if member.alive}
+        addresses = [at for name, at in self._remembered.members.items() if name not in alive and at != self.address]
+        return self._rng.sample(addresses, len(addresses))
+
+    async def reach(self, address: Address) -> None:
+        """Exchange the lists of members with the node at this address, if there is one."""
+        try:
+            await self._driver.push_pull(address, join=True)
+        except UnreachableError as error:
+            log.debug("can't join: %s", error)
+        else:
+            self._driver.do(self._serf.announce_join)
+
     async def _join(self, address: Address) -> bool:
         try:
             await self._driver.push_pull(address, join=True)
@@ -413,7 +428,7 @@ class Gossip:
                     self._lost.set_exception(
                         NameTakenError(
                             f"the node at {effect.address} is also called {self._settings.name}: "
-                            "names must be unique, so choose another one with --node-name"
+                            "names must be unique, so start this one with another --node-name and an empty --data-dir"
                         )
                     )
             case _:

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final
 
 from aiohttp import ClientError
+from msgspec.structs import replace
 
 from dkronpy.election.claims import Outdated
 from dkronpy.leader.commit import Resources
@@ -15,6 +16,7 @@ from dkronpy.leader.sessions import NodeClocks, Session, Sessions
 from dkronpy.model.member import Member
 from dkronpy.model.options import Description
 from dkronpy.model.order import Attach, Stale, ToLeader, ToNode
+from dkronpy.model.store_id import StoreId
 from dkronpy.node.leader_session import HEARTBEAT, KIND, PATH
 from dkronpy.node.node import Node, StaleEpoch
 from dkronpy.planning.targeting import EXPECTED
@@ -175,12 +177,22 @@ class _Attempts:
         self._delay = min(self._delay * 2, RETRY_MAX)
 
 
+class _Refused(Exception):
+    """A node obeys the leader of another store."""
+
+
 async def keep_session(
-    sessions: Sessions, clocks: NodeClocks, dialer: Dialer, member: Member, name: str, keys: Keys
+    sessions: Sessions,
+    clocks: NodeClocks,
+    dialer: Dialer,
+    member: Member,
+    name: str,
+    keys: Keys,
+    store: StoreId | None = None,
 ) -> None:
-    """Stay in session with another node until cancelled. `name` is this node. Raises Outdated if the node has seen a
-    higher epoch."""
-    attempts = _Attempts(member.name, sessions.epoch)
+    """Stay in session with another node until cancelled. `name` is this node, and `store` its embedded store. Raises
+    Outdated if the node has seen a higher epoch."""
+    attempts, refusal = _Attempts(member.name, sessions.epoch), ""
     while True:
         try:
             address = member.tags["rpc_addr"]
@@ -193,19 +205,26 @@ async def keep_session(
                     raise ChannelError(f"{address} is {channel.peer}, not {member.name}")
                 connecting.reschedule(None)
                 attempts.succeeded()
-                await _converse(sessions, clocks, channel)
+                await _converse(sessions, clocks, channel, store)
+        except _Refused as error:
+            if str(error) != refusal:
+                log.warning("a node takes no orders from this leader: %s", error, extra={"peer": member.name})
+            refusal = str(error)
+            await asyncio.sleep(RETRY_MAX)
         except (ChannelError, ClientError, OSError) as error:
             attempts.failed(str(error) or "it doesn't answer in time")
         await attempts.wait()
 
 
-async def _converse(sessions: Sessions, clocks: NodeClocks, channel: Channel[ToLeader | Stale]) -> None:
+async def _converse(
+    sessions: Sessions, clocks: NodeClocks, channel: Channel[ToLeader | Stale], store: StoreId | None
+) -> None:
     clocks.measured(channel.peer, channel.offset)
-    session = sessions.attach(channel.peer, lambda attach: RemoteSession(channel, attach))
+    session = sessions.attach(channel.peer, lambda attach: RemoteSession(channel, replace(attach, store=store)))
 
     def handle(message: ToLeader | Stale) -> None:
         if isinstance(message, Stale):
-            raise Outdated(channel.peer, message.epoch)
+            raise _Refused(message.refusal) if message.refusal else Outdated(channel.peer, message.epoch)
         sessions.receive(session, clocks.corrected(channel.peer, message))
 
     try:

@@ -18,6 +18,7 @@ from dkronpy.leader.questions import OpenQuestions
 from dkronpy.leader.sessions import NodeClocks, Sessions
 from dkronpy.leader.standby import switch
 from dkronpy.model.records import Epoch
+from dkronpy.model.store_id import StoreId
 from dkronpy.node.node import Node
 from dkronpy.rpc.channel import Keys
 from dkronpy.rpc.dialer import Dialer
@@ -26,7 +27,7 @@ from dkronpy.tasks import needed
 
 class LeaderTerm:
     """One term of this server as the leader. `members_changed` is set whenever the members may have changed.
-    `move_jobs` runs beside each leader until it is cancelled."""
+    `move_jobs` runs beside each leader until it is cancelled. `store` is None for an outside store."""
 
     def __init__(
         self,
@@ -37,6 +38,7 @@ class LeaderTerm:
         keys: Keys,
         members_changed: asyncio.Event,
         move_jobs: Callable[[Resources, Versioned[Epoch], OpenQuestions], Coroutine[Any, Any, None]],
+        store: StoreId | None,
     ) -> None:
         self.leader: Leader | None = None
         """None until the board is loaded."""
@@ -48,6 +50,7 @@ class LeaderTerm:
         self._keys = keys
         self._members_changed = members_changed
         self._move_jobs = move_jobs
+        self._store = store
         self._correction = ClockCorrection(resources, epoch)
         self._stopping = False
 
@@ -104,7 +107,9 @@ class LeaderTerm:
                     kept.pop(gone).cancel()
                 for key, member in wanted.items():
                     if key not in kept:
-                        session = keep_session(sessions, self.clocks, self._dialer, member, here, self._keys)
+                        session = keep_session(
+                            sessions, self.clocks, self._dialer, member, here, self._keys, self._store
+                        )
                         kept[key] = needed(group, session, f"the session with {member.name}")
                 await self._members_changed.wait()
 

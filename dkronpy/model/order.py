@@ -11,6 +11,7 @@ from dkronpy.model.environment import options_with_secrets, secrets_in
 from dkronpy.model.execution import State, Usage
 from dkronpy.model.limits import NO_LIMITS, Limits
 from dkronpy.model.options import Description
+from dkronpy.model.store_id import StoreId
 from dkronpy.model.units import SECOND
 
 # ---- Orders to nodes, and what nodes report about them. Shared by the leader, the nodes and their runners.
@@ -127,6 +128,8 @@ class Attach(msgspec.Struct, frozen=True, tag="attach", array_like=True):
     session: str
     epoch: int
     leader: str
+    store: StoreId | None = None
+    """The leader's store. None for an outside store, and up to 0.3.0."""
 
 
 class LeaseGrant(msgspec.Struct, frozen=True, tag="renew", array_like=True):
@@ -172,6 +175,8 @@ class Stale(msgspec.Struct, frozen=True, tag="stale", array_like=True):
     """Reject an `Attach`: the node has seen this higher epoch."""
 
     epoch: int
+    refusal: str = ""
+    """Why the node obeys no leader of that store, whatever its epoch."""
 
 
 class Inventory(msgspec.Struct, frozen=True, tag="inventory", array_like=True):

@@ -7,27 +7,55 @@ import asyncio
 import logging
 import socket
 from collections.abc import Awaitable, Callable
-from pathlib import Path
 from typing import Final
 
 import msgspec
 
 from dkronpy.replication.files import DataDirectory, ReplicationError
+from dkronpy.replication.rules import Progress
 
 log = logging.getLogger(__name__)
 
 _SOCKET: Final = "control"
+_MESSAGE_BYTES: Final = 1 << 16
 
 
-class _Recover(msgspec.Struct, frozen=True):
-    snapshot: str | None
+class Recover(msgspec.Struct, frozen=True):
+    """Asks the server to continue alone. It must have no field `snapshot`: a server of 0.3.0 that is still running
+    would take a dry run for the real thing."""
+
+    dry_run: bool
+    file: str | None = None
+    """The snapshot to go back to."""
+    paused: bool = False
+    force: bool = False
 
 
-class _Recovered(msgspec.Struct, frozen=True):
+class Survivor(msgspec.Struct, frozen=True):
+    """A server of the cluster. `progress` is None if it does not answer or has no data."""
+
+    name: str
+    progress: Progress | None
+
+
+class RecoveryPlan(msgspec.Struct, frozen=True):
+    """What a recovery on the server `name` does. `decided` is the time (ns) up to which its source has the leader's
+    decisions. `fires` counts the later fires that start at once, `jobs` their jobs, and `named` has some of these."""
+
+    name: str
+    servers: tuple[Survivor, ...]
+    decided: int
+    fires: int
+    jobs: int
+    named: tuple[str, ...]
+
+
+class _Reply(msgspec.Struct, frozen=True):
+    plan: RecoveryPlan | None = None
     error: str = ""
 
 
-async def serve(directory: DataDirectory, recover: Callable[[Path | None], Awaitable[None]]) -> None:
+async def serve(directory: DataDirectory, recover: Callable[[Recover], Awaitable[RecoveryPlan]]) -> None:
     """Answer one request after the other, until cancelled. `recover` raises ReplicationError."""
     loop = asyncio.get_running_loop()
     directory.etcd.mkdir(mode=0o700, exist_ok=True)
@@ -40,25 +68,23 @@ async def serve(directory: DataDirectory, recover: Callable[[Path | None], Await
             connection, _ = await loop.sock_accept(listener)
             with connection:
                 try:
-                    snapshot = msgspec.json.decode(await loop.sock_recv(connection, 1 << 16), type=_Recover).snapshot
+                    request = msgspec.json.decode(await loop.sock_recv(connection, _MESSAGE_BYTES), type=Recover)
                     try:
-                        await recover(None if snapshot is None else Path(snapshot))
-                        reply = _Recovered()
+                        reply = _Reply(await recover(request))
                     except ReplicationError as error:
-                        reply = _Recovered(str(error))
+                        reply = _Reply(error=str(error))
                     await loop.sock_sendall(connection, msgspec.json.encode(reply))
                 except (ConnectionError, msgspec.DecodeError) as error:
                     log.info("a request to recover was interrupted: %s", error)
 
 
-def ask_to_recover(directory: DataDirectory, snapshot: Path | None) -> None:
-    """Wait until the server of this directory has recovered the cluster. Raises ReplicationError."""
-    request = _Recover(None if snapshot is None else str(snapshot.absolute()))
+def ask_to_recover(directory: DataDirectory, request: Recover) -> RecoveryPlan:
+    """Wait until the server of this directory has carried out the request. Raises ReplicationError."""
     try:
         with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as connection:
             connection.connect(directory.short_path(_SOCKET))
             connection.send(msgspec.json.encode(request))
-            reply = connection.recv(1 << 16)
+            answer = connection.recv(_MESSAGE_BYTES)
     except PermissionError as error:
         raise ReplicationError(f"can't enter {directory.path}: run this as the server's user") from error
     except OSError as error:
@@ -66,7 +92,11 @@ def ask_to_recover(directory: DataDirectory, snapshot: Path | None) -> None:
             f"no server of a cluster runs in {directory.path}: set --data-dir, or start the server first; it waits for "
             "the others until you recover"
         ) from error
-    if not reply:
-        raise ReplicationError("the server has stopped meanwhile: see its log, and try again")
-    if error := msgspec.json.decode(reply, type=_Recovered).error:
-        raise ReplicationError(error)
+    if not answer:
+        raise ReplicationError(
+            "the server has stopped meanwhile, or still runs an older release: see its log, restart it, and try again"
+        )
+    reply = msgspec.json.decode(answer, type=_Reply)
+    if reply.plan is None:
+        raise ReplicationError(reply.error)
+    return reply.plan

@@ -14,6 +14,8 @@ from urllib.parse import quote
 
 import msgspec
 
+from dkronpy.model.store_id import StoreId
+from dkronpy.model.units import SECOND
 from dkronpy.runner.spool import replace_file, sync_directory
 from dkronpy.store.embedded.file import has_moved, mark_as_moved
 
@@ -56,7 +58,7 @@ class Membership(msgspec.Struct, frozen=True):
 
     stage: Stage = Stage.NEW
     cluster: str = ""
-    """A random id of the cluster. A server that has never belonged to one has none."""
+    """A random id of the cluster. A server that has never had a store has none."""
     generation: int = 0
     """Counts the cluster's recoveries. What servers of an earlier generation have is obsolete."""
     era: str = ""
@@ -71,6 +73,14 @@ class Membership(msgspec.Struct, frozen=True):
     """The RPC addresses of the other members, as last seen."""
     version: str = ""
     """The oldest version of etcd among the members, as last seen."""
+    address: str = ""
+    """This server's RPC address when it last ran. A copy of its disk looks there for the original."""
+    newest: int = 0
+    """The highest generation that another node of the cluster has announced."""
+
+    @property
+    def store_id(self) -> StoreId:
+        return StoreId(self.cluster, self.generation)
 
     @property
     def voters(self) -> list[str]:
@@ -78,7 +88,17 @@ class Membership(msgspec.Struct, frozen=True):
 
     def unseated(self) -> Membership:
         """Return the membership of a server that has to join this cluster again."""
-        return Membership(Stage.NEW, self.cluster, self.generation, addresses=self.addresses)
+        return self.at_stage(Stage.NEW, addresses=self.addresses)
+
+    def at_stage(self, stage: Stage, addresses: dict[str, str]) -> Membership:
+        """Return the membership of a server that belongs to this cluster, but not to its etcd."""
+        return Membership(
+            stage, self.cluster, self.generation, addresses=addresses, address=self.address, newest=self.newest
+        )
+
+    def recovered(self) -> Membership:
+        """Return the membership of a server that continues this cluster alone, and supersedes all others."""
+        return Membership(Stage.ALONE, self.cluster or new_id(), max(self.generation, self.newest) + 1)
 
 
 def new_id() -> str:
@@ -91,6 +111,7 @@ class DataDirectory:
     def __init__(self, path: Path) -> None:
         self.path = path
         self.store = path / "store.db"
+        self.old_store = path / "store.old.db"
         self.store_key = path / "store.key"
         self.etcd = path / "etcd"
         """etcd's working directory, with its socket, log and certificates."""
@@ -112,7 +133,7 @@ class DataDirectory:
         if saved.stage is Stage.MEMBER:
             return saved if self.has_etcd_data() else saved.unseated()  # without its log, a member must not vote
         if self.store.exists() and not has_moved(self.store):
-            return Membership(Stage.ALONE, saved.cluster, saved.generation)
+            return saved.at_stage(Stage.ALONE, addresses={})
         return saved if saved.stage is Stage.NEW else Membership()
 
     def save(self, membership: Membership) -> None:
@@ -137,11 +158,15 @@ class DataDirectory:
         if has_moved(self.store):
             self.store.unlink()
         elif self.store.exists():
-            for suffix in ("-shm", "-wal", ""):
-                file, old = self.path / f"store.db{suffix}", self.path / f"store.old.db{suffix}"
-                old.unlink(missing_ok=True)
-                if file.exists():
-                    file.rename(old)
+            self.keep_as_old_store(self.store)
+
+    def keep_as_old_store(self, store: Path) -> None:
+        """Move the closed file of an embedded store to `old_store`, with what SQLite keeps beside it."""
+        for suffix in ("-shm", "-wal", ""):
+            file, old = Path(f"{store}{suffix}"), Path(f"{self.old_store}{suffix}")
+            old.unlink(missing_ok=True)
+            if file.exists():
+                file.rename(old)
 
     def mark_store_as_moved(self) -> None:
         """Keep an older release from starting with an empty or outdated store."""
@@ -152,7 +177,7 @@ class DataDirectory:
     def start_over(self, membership: Membership) -> None:
         """Let a stopped server continue its cluster alone, with an empty store. The other servers will join it."""
         self.set_store_aside()
-        self.save(Membership(Stage.ALONE, membership.cluster, membership.generation + 1))
+        self.save(membership.recovered())
         self.set_etcd_data_aside()
 
     def has_etcd_data(self) -> bool:
@@ -170,10 +195,30 @@ class DataDirectory:
         """Return the snapshots, the newest last."""
         return sorted(self.snapshots.glob("*Z.db"))
 
-    def add_snapshot(self, store: Path) -> None:
-        """Move the closed file of an embedded store to the snapshots, and delete the oldest ones."""
+    def snapshot_time(self) -> int:
+        """Return when (ns) the newest snapshot was taken; 0 if there is none."""
+        return max((file.stat().st_mtime_ns for file in self.all_snapshots()), default=0)
+
+    def add_snapshot(self, store: Path, now: int) -> None:
+        """Move the closed file of an embedded store to the snapshots, and delete the oldest ones.
+
+        A snapshot that is dated after `now` (ns) was taken under a wrong clock. It gets a date just before this one,
+        or it would pass for the newest and never be deleted."""
         self.snapshots.mkdir(mode=0o700, exist_ok=True)
-        store.rename(self.snapshots / time.strftime("%Y-%m-%dT%H%M%SZ.db", time.gmtime()))
+        early = now
+        for file in reversed([file for file in self.all_snapshots() if file > self._snapshot_at(now)]):
+            early -= SECOND
+            while self._snapshot_at(early).exists():
+                early -= SECOND
+            self._date_snapshot(file, early)
+        self._date_snapshot(store, now)
         sync_directory(self.snapshots)
         for old in self.all_snapshots()[:-KEPT]:
             old.unlink()
+
+    def _snapshot_at(self, at: int) -> Path:
+        return self.snapshots / time.strftime("%Y-%m-%dT%H%M%SZ.db", time.gmtime(at // SECOND))
+
+    def _date_snapshot(self, file: Path, at: int) -> None:
+        os.utime(file, ns=(at, at))
+        file.rename(self._snapshot_at(at))

@@ -7,8 +7,9 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from dkronpy.replication import rules
+from dkronpy.replication import advice, rules
 from dkronpy.replication.files import Membership, ReplicationError, Stage
+from dkronpy.replication.meeting import FOUND_WITHIN_SECONDS
 from dkronpy.replication.situation import HURRY, TICK, Situation, common_settings
 from dkronpy.replication.survey import AskSeat, Denied, NotYet, Seated
 from dkronpy.runner.spool import replace_file
@@ -22,8 +23,12 @@ time that providers may take."""
 
 async def find_seat(here: Situation, rejection: Callable[[], str | None]) -> bool:
     """Return True once this server has a seat, or False if it has to make the first store. `rejection` is that of
-    gossip. Raises ReplicationError and OSError."""
+    gossip. Raises ReplicationError and OSError.
+
+    A server with a job directory would run its jobs as soon as it has a store. So it first gives a cluster in which it
+    has a place the time to find it."""
     hurried = time.monotonic() + FIRST_JOIN
+    found_by = time.monotonic() + (0 if here.settings.job_dir is None else FOUND_WITHIN_SECONDS)
     patient = hurried + max((lookup.time_limit for lookup in here.settings.lookups), default=0)
     while True:
         rejected, others = rejection(), await here.roll_call()
@@ -32,7 +37,9 @@ async def find_seat(here: Situation, rejection: Callable[[], str | None]) -> boo
             problem = await _ask_for_seat(here, host)
         elif rejected and not here.survey.alive():
             raise ReplicationError(f"this server can't join: {rejected}; check the address and --encrypt")
-        elif rejected is None and time.monotonic() < patient:
+        elif refusing := here.view().refusing:
+            problem = advice.about_refusals(refusing)
+        elif (rejected is None and here.me.joins and time.monotonic() < patient) or time.monotonic() < found_by:
             problem = "looks for other servers"
         else:
             problem = rules.why_wait(here.me, others, here.survey.silent, here.settings.bootstrap_expect)
@@ -45,7 +52,7 @@ async def find_seat(here: Situation, rejection: Callable[[], str | None]) -> boo
 async def _ask_for_seat(here: Situation, host: rules.Standing) -> str | None:
     """Return why there is none yet, or None."""
     if host.stage is Stage.OUTSIDE:
-        raise ReplicationError(rules.two_stores(host))
+        raise ReplicationError(rules.two_stores(host, here.me))
     settings, program = here.settings, await here.etcd.program(Membership())
     await here.etcd.prepare()
     request = AskSeat(here.name, here.etcd.url, settings.advertise_rpc_addr, program.version, common_settings(settings))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from collections.abc import Sequence
 from typing import Final
 from urllib.parse import urlsplit
@@ -12,13 +13,16 @@ from msgspec.structs import replace
 
 from dkronpy.replication import rules
 from dkronpy.replication.files import ReplicationError, Seat
-from dkronpy.replication.situation import Situation
+from dkronpy.replication.situation import HURRY, Situation
 from dkronpy.replication.survey import AskSeat, CheckSeat, Denied, NotYet, Reply, Seated, Unseated
+from dkronpy.store.contract import OutcomeUnknown, Unavailable
 
 log = logging.getLogger(__name__)
 
 REACHING: Final = 5.0
 """Seconds in which a learner's port has to take a connection."""
+REMOVAL_SECONDS: Final = 10.0
+"""How long a server keeps trying to remove another one."""
 
 
 class Roster:
@@ -88,9 +92,10 @@ class Roster:
         """Say whether a seat exists. Give a learner its vote once it is ready, and can be reached."""
         client = self._here.etcd.client
         async with self._changing:
-            seat = next((seat for seat in await client.seats(agreed=True) if seat.id == request.seat), None)
+            seats = await client.seats(agreed=True)
+            seat = next((seat for seat in seats if seat.id == request.seat), None)
             if seat is None:
-                return Unseated()
+                return Unseated({seat.name: seat.url for seat in seats})
             if seat.voter or not request.ready:
                 return NotYet(
                     "this server's etcd is still catching up: if this lasts, check that each etcd-port is open"
@@ -106,7 +111,7 @@ class Roster:
     # ---- leaving
 
     async def remove(self, name: str) -> None:
-        """Remove a server that is gone, if it is a member. Raises ReplicationError."""
+        """Remove a server that is gone, if it is a member. Raises ReplicationError and OutcomeUnknown."""
         here = self._here
         async with self._changing:
             seat = next((seat for seat in await self._current() if seat.name == name), None)
@@ -114,13 +119,27 @@ class Roster:
                 raise ReplicationError(f"{name} is running: stop it first, or use dkron leave --node {name}")
             if seat is None:
                 return
-            await here.etcd.client.remove(seat)
-            await self.refresh(agreed=True)
+            await self._remove_surely(seat)
+            remaining = tuple(other for other in here.membership.seats if other.id != seat.id)
+            here.note(replace(here.membership, seats=remaining))
         log.warning("%s was removed from the cluster", name)
 
-    async def step_out(self, *, for_good: bool) -> None:
-        """Give up this server's seat before it stops, if it leaves `for_good` or is one of two: the other one would
-        have no majority. It joins again at its next start."""
+    async def _remove_surely(self, seat: Seat) -> None:
+        """etcd may fail a request that it carries out later, for example during an election. So look at the result."""
+        client, deadline = self._here.etcd.client, time.monotonic() + REMOVAL_SECONDS
+        while True:
+            try:
+                if any(other.id == seat.id for other in await client.seats(agreed=True)):
+                    await client.remove(seat)
+                return
+            except Unavailable as error:
+                if time.monotonic() > deadline:
+                    raise OutcomeUnknown(f"{error}; dkron cluster status shows whether {seat.name} is gone") from error
+            await asyncio.sleep(HURRY)
+
+    async def step_out(self, *, for_good: bool) -> bool:
+        """Give up this server's seat, if it leaves `for_good` or is one of two: the other one would have no majority
+        while this one is stopped. It asks for a new seat later. Return whether it has given the seat up."""
         here = self._here
 
         def should() -> bool:
@@ -129,17 +148,19 @@ class Roster:
             return here.quorum and spared and (voters == 2 or (for_good and voters > 2))
 
         if not should():
-            return
+            return False
         await here.roll_call()
         if not should():
-            return
+            return False
         async with here.turn(), self._changing:
             seats = await self.refresh(agreed=True)
-            if should():
-                here.record(replace(here.membership, settled=False))
-                await self.hand_over()
-                await here.etcd.client.remove(next(seat for seat in seats if seat.id == here.membership.seat))
-                log.info("gave up the seat in the store, so that the other servers keep their majority")
+            if not should():
+                return False
+            here.record(replace(here.membership, settled=False))
+            await self.hand_over()
+            await here.etcd.client.remove(next(seat for seat in seats if seat.id == here.membership.seat))
+        log.info("gave up the seat in the store, so that the other servers keep their majority")
+        return True
 
     async def hand_over(self) -> None:
         """If this member leads etcd, let another one lead, which spares them the wait for an election."""

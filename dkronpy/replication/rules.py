@@ -26,8 +26,16 @@ class EtcdState(msgspec.Struct, frozen=True):
     """Whether a member has reached its quota, so that all reject writes."""
 
 
+class Progress(msgspec.Struct, frozen=True):
+    """How new a server's data is: its revision in etcd, and the time (ns) up to which it has the leader's decisions."""
+
+    revision: int
+    decided: int
+
+
 class Standing(msgspec.Struct, frozen=True):
-    """`cluster`, `generation` and `era` are those of its `Membership`."""
+    """`cluster`, `generation`, `era`, `voters` and `newest` are those of its `Membership`. Servers of 0.3.0 lack the
+    fields after `problem`."""
 
     name: str
     stage: Stage
@@ -51,10 +59,38 @@ class Standing(msgspec.Struct, frozen=True):
     snapshot: int = 0
     """When (ns) it took its newest snapshot."""
     problem: str = ""
+    """Why it can't use its store or its history."""
+    issues: tuple[str, ...] = ()
+    """What else makes this server unhealthy, and not the whole cluster."""
+    voters: tuple[str, ...] = ()
+    newest: int = 0
+    leads: bool = False
+    """Whether it schedules jobs."""
+    gossip: tuple[str, int] | None = None
+    """The address of its gossip."""
+    sees: dict[str, str] = msgspec.field(default_factory=dict[str, str])
+    """The RPC addresses of the other servers that its gossip believes to be alive."""
+    etcd_down: bool = False
+    """Whether its etcd keeps ending, or can't be started. One that only waits for a majority does not answer either."""
+    progress: Progress | None = None
+    lag: float = 0.0
+    """Seconds since its etcd was last known to have everything that the majority has."""
+    differs: tuple[str, ...] = ()
+    """The members that have other records than this one at the same revision."""
 
     @property
     def quorum(self) -> bool:
         return self.etcd is not None and self.etcd.quorum
+
+    @property
+    def works(self) -> bool:
+        """Whether its store takes writes."""
+        return self.quorum or self.stage in (Stage.ALONE, Stage.OUTSIDE)
+
+    @property
+    def obsolete(self) -> bool:
+        """Whether it has heard that the cluster was recovered without it."""
+        return self.newest > self.generation
 
     def supersedes(self, other: Standing) -> bool:
         """Whether the cluster was recovered without the other server."""
@@ -73,49 +109,96 @@ def names(servers: Sequence[Standing]) -> str:
 # ---- Servers with different stores meet. Only an unused or obsolete store is given up; none is merged.
 
 
-def _rank(server: Standing) -> tuple[bool, str, bool, int, str]:
-    """The higher one stays: a store in use, then one of several servers, then the server that was there first."""
-    return server.used, server.era, not server.joins, -server.started, server.name
+def _rank(server: Standing, everybody: Sequence[Standing]) -> tuple[bool, bool, bool, int, str]:
+    """The higher one stays: a store in use, then one of several servers, then one that the other has joined, then the
+    one that has been running longer. All members of a store have the same rank."""
+    members = fellows(server, everybody) or [server]
+    was_joined = bool(server.era) or not server.joins
+    started = min(member.started for member in members)
+    return any(member.used for member in members), bool(server.era), was_joined, -started, server.era or server.name
 
 
 def rivals(me: Standing, others: Sequence[Standing]) -> list[Standing]:
     """Return the servers that have another store, which is not obsolete. The highest in rank comes first."""
     everybody, same = [me, *others], fellows(me, others)
-    keepers = [other for other in others if other.stage is not Stage.NEW and other not in same]
+    keepers = [other for other in others if other.stage is not Stage.NEW and other not in same and not other.obsolete]
     current = [keeper for keeper in keepers if not any(server.supersedes(keeper) for server in everybody)]
-    return sorted(current, key=_rank, reverse=True)
+    return sorted(current, key=lambda server: _rank(server, everybody), reverse=True)
 
 
-def stronger_rival(me: Standing, others: Sequence[Standing]) -> Standing | None:
-    """Return the rival that this server has to give way to."""
-    return next((rival for rival in rivals(me, others) if _rank(rival) > _rank(me)), None)
+def stronger_rivals(me: Standing, others: Sequence[Standing]) -> list[Standing]:
+    """Return the rivals that this server has to give way to."""
+    everybody = [me, *others]
+    return [rival for rival in rivals(me, others) if _rank(rival, everybody) > _rank(me, everybody)]
 
 
-def why_give_up(me: Standing, others: Sequence[Standing]) -> str | None:
-    """Return why this server has to give up its store and join the others, or None."""
-    if recovered := [other for other in others if other.supersedes(me)]:
+def successors(me: Standing, others: Sequence[Standing]) -> list[Standing]:
+    """Return the servers that have the store as it was recovered without this one."""
+    return [other for other in others if other.supersedes(me) and other.stage is not Stage.NEW]
+
+
+def expecting(me: Standing, others: Sequence[Standing]) -> list[Standing]:
+    """Return the members of another store that works, and in which this single server has a seat."""
+    if me.stage is not Stage.ALONE:
+        return []
+    return [rival for rival in rivals(me, others) if rival.quorum and me.name in rival.voters]
+
+
+def why_give_up(me: Standing, others: Sequence[Standing], *, replaceable: bool = False) -> str | None:
+    """Return why this server has to give up its store and join the others, or None. A `replaceable` store only has
+    what this server's job directory defines."""
+    if recovered := successors(me, others):
         return f"the cluster was recovered without this server, and continues on {names(recovered)}"
-    rival = stronger_rival(me, others)
+    if members := expecting(me, others):
+        if members[0].cluster == me.cluster:
+            return f"its store is from before the cluster grew, and the cluster continues on {names(members)}"
+        if replaceable:
+            return f"the cluster of {names(members)} has a place in its name"
+    rival = next(iter(stronger_rivals(me, others)), None)
     if rival is not None and rival.stage is not Stage.OUTSIDE and not me.used:
         return f"{rival.name} has a store too, and this server's is unused"
     return None
 
 
+def why_end(me: Standing, others: Sequence[Standing]) -> str | None:
+    """Return why this single server has to end: it was meant to join a cluster, but has a store in use."""
+    meant_for = expecting(me, others) or (stronger_rivals(me, others) if me.joins else [])
+    return two_stores(meant_for[0], me) if meant_for else None
+
+
+def why_not_lead(me: Standing, others: Sequence[Standing]) -> str | None:
+    """Return why this server may not lead although its store works: another leader may run the same jobs."""
+    if me.obsolete:
+        return (
+            "the cluster was recovered without this server, so it does not lead: start a server that has the recovered "
+            f"store, or let this one reach it; if those are lost for good, run dkron cluster recover on {me.name}"
+        )
+    for rival in stronger_rivals(me, others):
+        if rival.works and rival.stage is not Stage.OUTSIDE:
+            return f"this server does not lead: {two_stores(rival, me)}"
+    return None
+
+
 def about_rivals(me: Standing, others: Sequence[Standing]) -> str:
     """Return a warning if another server keeps a store of its own that is in use, or nothing."""
-    return next((two_stores(rival) for rival in rivals(me, others) if rival.used), "")
+    rival = next((rival for rival in rivals(me, others) if rival.used), None)
+    if rival is None:
+        return ""
+    gives_way = rival in stronger_rivals(me, others) and (rival.works or not me.works)
+    return two_stores(rival, me if gives_way or not me.works else rival)
 
 
-def two_stores(rival: Standing) -> str:
-    """Return what is wrong if there is this rival, and the fix."""
+def two_stores(rival: Standing, weaker: Standing) -> str:
+    """Return what is wrong if there is this rival, and the fix. Both sides name the same `weaker` server."""
     if rival.stage is Stage.OUTSIDE:
         return (
             f"{rival.name} is also a server, but uses another --backend, or a release that can't share an embedded "
             "store: give all servers the same backend and release, or start one of them without --server"
         )
     return (
-        f"{rival.name} is also a server, but has jobs or settings of its own, and two stores can't be merged: start "
-        "one of the two with an empty --data-dir, or without --server"
+        f"{rival.name} is also a server, but has jobs or settings of its own, and two stores can't be merged: choose "
+        f"one, and start the servers of the other with a new, empty --data-dir (probably {weaker.name}), or without "
+        "--server"
     )
 
 
@@ -132,20 +215,47 @@ def host_of(me: Standing, others: Sequence[Standing]) -> Standing | None:
 
 
 def why_wait(me: Standing, others: Sequence[Standing], silent: Sequence[str], expect: int) -> str | None:
-    """Return why this server may not make a new store although no server has one, or None. `silent` are servers that
-    are alive but have not answered."""
+    """Return why this server may not make a new store although no server has a current one, or None. `silent` are
+    servers that are alive but have not answered."""
     everybody = [me, *others]
+    if outdated := [other for other in others if other.stage is not Stage.NEW]:
+        return f"{names(outdated)} only has the store from before a recovery: see what its /health advises"
+    if silent:
+        return f"waits for an answer from {', '.join(silent)}: check that their RPC port can be reached"
     if earlier := [server for server in everybody if server.cluster]:
         return (
             f"{names(earlier)} belonged to a cluster, but no server with its store answers: start one of them; if all "
             "are lost, run dkron cluster recover --snapshot FILE"
         )
-    if silent:
-        return f"waits for an answer from {', '.join(silent)}: check that their RPC port can be reached"
     if len(everybody) < expect:
         return f"waits for {expect} servers (bootstrap-expect), sees {len(everybody)}: {names(everybody)}"
     first = min(server.name for server in everybody)
     return None if first == me.name else f"waits for {first} to make the store"
+
+
+# ---- Members of one etcd have different records, because disks have gone back in time.
+
+
+def in_conflict(member: Standing, members: Sequence[Standing]) -> list[Standing]:
+    """Return the members whose records differ from this one's. Either of two may be the only one that notices."""
+    return [other for other in members if other.name in member.differs or member.name in other.differs]
+
+
+def why_diverged(me: Standing, others: Sequence[Standing]) -> str | None:
+    """Return why this member has to copy the records of the others, or None. Those of the most members count; of two
+    that are even, those of etcd's leader."""
+    if not me.quorum:
+        return None
+    members = [me, *(fellow for fellow in fellows(me, others) if fellow.quorum)]
+
+    def authority(member: Standing) -> tuple[int, bool, str]:
+        follows = member.etcd is None or not member.etcd.leads
+        return len(in_conflict(member, members)), follows, member.name
+
+    conflicts = in_conflict(me, members)
+    if min(members, key=authority) not in conflicts:
+        return None
+    return f"its records differ from those of {names(conflicts)}, because a disk has gone back in time"
 
 
 # ---- Members leave, and take turns.
@@ -165,18 +275,6 @@ def tolerated(voters: int, missing: int) -> int:
 def can_spare(name: str, membership: Membership, members: Sequence[Standing]) -> bool:
     """Whether a majority of the voters works after this one is removed."""
     return tolerated(len({*membership.voters} - {name}), len({*absent(membership, members)} - {name})) >= 0
-
-
-def risk(membership: Membership, members: Sequence[Standing]) -> str:
-    """Return a warning if the cluster survives less than its number of servers suggests, or nothing."""
-    missing, voters = absent(membership, members), len(membership.voters)
-    if missing:
-        more = max(tolerated(voters, len(missing)), 0)
-        return (
-            f"the store lacks {', '.join(missing)}, and survives the loss of {more or 'no'} more of its servers: start "
-            f"it, start a new machine with its name, or run dkron cluster remove {missing[0]}"
-        )
-    return "with two servers, no job runs if either crashes: add a third one" if voters == 2 else ""
 
 
 def is_next(me: Standing, others: Sequence[Standing]) -> bool:

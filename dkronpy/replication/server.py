@@ -11,28 +11,41 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.catalog.keys import Keys
-from dkronpy.catalog.mirror import Mirror
+from dkronpy.gossip.gossip import Gossip
 from dkronpy.history.contract import HistoryError
 from dkronpy.model.member import Member
-from dkronpy.replication import control, rules
+from dkronpy.model.store_id import StoreId
+from dkronpy.replication import advice, consistency, control, meeting, recovery, rules
+from dkronpy.replication.advice import ClusterView
+from dkronpy.replication.control import Recover, RecoveryPlan
 from dkronpy.replication.files import Membership, ReplicationError, Stage, new_id
 from dkronpy.replication.history.history import ReplicatedHistory
 from dkronpy.replication.joining import find_seat, objection
 from dkronpy.replication.member import Seatholder
 from dkronpy.replication.roster import Roster
+from dkronpy.replication.rules import Standing
 from dkronpy.replication.situation import TICK, Situation
-from dkronpy.replication.snapshots import recovered_store
+from dkronpy.replication.snapshots import pages_on_disk, write_store
 from dkronpy.replication.store import first_revision
-from dkronpy.replication.survey import AskSeat, CheckSeat, Denied, Look, NotYet, Reply, Request, Stands
+from dkronpy.replication.survey import (
+    AskSeat,
+    CheckSeat,
+    Compare,
+    Denied,
+    Fingerprint,
+    Look,
+    NotYet,
+    Reply,
+    Request,
+    Stands,
+)
 from dkronpy.rpc.dialer import Dialer
 from dkronpy.store.contract import Store, StoreError
 from dkronpy.store.embedded.store import SqliteStore
@@ -42,26 +55,31 @@ log = logging.getLogger(__name__)
 
 STEPPING_OUT: Final = 5.0
 """Seconds that a server has to give up its seat when it stops."""
+_NOT_OWN_ISSUES: Final = ("store", "lead", "leader")
+"""The parts whose faults a server tells otherwise, or that are those of the whole cluster."""
 
 
 @dataclass(frozen=True)
 class Neighbours:
     """The other parts of the server."""
 
-    mirror: Mirror
     history: ReplicatedHistory | None
     """None if the history is in the store or in a database."""
-    rejection: Callable[[], str | None]
-    """Returns None until gossip has tried to join; then why a node has rejected this one, or ""."""
+    gossip: Gossip
+    leading: Callable[[], bool]
+    faults: Callable[[], Mapping[str, Sequence[str]]]
+    """Returns what makes the node unhealthy, by part."""
     moved: Callable[[], None]
     """Called when the store has moved. Whoever leads has to claim the lead again."""
     seated: Callable[[], None]
     """Called when `nodes` or `voters` may have changed."""
+    reviewed: Callable[[], None]
+    """Called when `barred` or `store_id` has changed."""
 
 
 @dataclass(frozen=True)
 class _Recovery:
-    snapshot: Path | None
+    request: Recover
     done: asyncio.Future[None]
 
 
@@ -79,6 +97,14 @@ class Replication:
         """Expires to end the work of the current stage."""
         self._recovery: _Recovery | None = None
         self._stopping = False
+        self._recoverable = asyncio.Event()
+        """Set once `dkron cluster recover` may have something to do here."""
+        self._looked_around = False
+        """Whether this server has had the chance to meet the nodes that it knows of."""
+        self.barred: str | None = None
+        """Why this server may not lead: another leader may run the same jobs."""
+        self.store_id: StoreId | None = None
+        """The store whose leader this server obeys; None while it has none, or is `barred`."""
 
     @property
     def alone(self) -> bool:
@@ -91,21 +117,29 @@ class Replication:
         here.membership = membership = here.directory.membership()
         if here.directory.etcd.exists():
             here.etcd.process.adopt()
-        own = next((seat.name for seat in membership.seats if seat.id == membership.seat), "")
-        if own not in ("", here.name):
-            raise ReplicationError(f"the data directory {settings.data_dir} belongs to {own}: add --node-name {own}")
+        own = next((seat.name for seat in membership.seats if seat.id == membership.seat), "") or here.name
+        if membership.stage is not Stage.NEW:
+            await meeting.check_original(here, own)
+        if own != here.name:
+            raise ReplicationError(
+                f"the data directory {settings.data_dir} belongs to {own}: to continue as that server, add --node-name "
+                f"{own}; to add another one, use an empty --data-dir"
+            )
         if membership.stage is Stage.MEMBER:
             await here.etcd.program(membership)
             await here.etcd.prepare()
-            here.snapshot = max((file.stat().st_mtime_ns for file in here.directory.all_snapshots()), default=0)
-            return
-        await here.etcd.stop(at_once=True)
-        if self.alone:
-            self._use(await self._opened_file())
-        elif not (here.me.joins or membership.cluster or settings.bootstrap_expect > 1):
-            await self._found()
-        elif settings.bootstrap_expect > 1:
-            await here.etcd.program(membership)
+            here.snapshot = here.directory.snapshot_time()
+        else:
+            await here.etcd.stop(at_once=True)
+            if self.alone:
+                self._use(await self._opened_file())
+                here.note(replace(membership, cluster=membership.cluster or new_id()))
+            elif settings.bootstrap_expect > 1:
+                await here.etcd.program(membership)
+            elif not (here.me.joins or membership.cluster or settings.job_dir):
+                await self._found()
+        self._looked_around = membership.stage is Stage.NEW or not (here.me.joins or self._neighbours.gossip.missing())
+        self._review()
 
     async def step_out(self, *, for_good: bool) -> None:
         """Stay in this stage, and prepare the other members for this server's stop."""
@@ -132,9 +166,16 @@ class Replication:
         strangers = [m for m in members if m.alive and m.is_server and m.name not in own]
         if not strangers:
             return members
-        if self.alone and (not here.me.used or rules.stronger_rival(here.me, here.survey.others)):
+        if self.alone and (not here.me.used or rules.stronger_rivals(here.me, here.survey.others)):
             return [member for member in members if member.name == here.name]
         return [member for member in members if member not in strangers]
+
+    def admit(self, offered: StoreId) -> str | None:
+        """Return why this server takes no orders from the leader of that store, or None."""
+        membership = self.here.membership
+        if membership.stage is Stage.NEW or offered == membership.store_id:
+            return None
+        return "the node is a server with another store"
 
     def fault(self) -> str | None:
         """Return why this server can't use its store or its history."""
@@ -148,17 +189,43 @@ class Replication:
         history = self._neighbours.history
         return None if history is None or history.whole.is_set() else "its history is behind"
 
+    def leaders(self) -> list[Standing]:
+        """Return the other servers that say that they lead, whatever their store."""
+        return [other for other in self.here.survey.others if other.leads]
+
+    def second_leader(self) -> str | None:
+        """Return what is wrong if this server leads, and so does one with another store."""
+        here = self.here
+        rivals = [leader for leader in self.leaders() if leader not in here.fellows]
+        if not (rivals and self._neighbours.leading()):
+            return None
+        return f"{rules.names(rivals)} leads too, with another store, so jobs may run twice: see the warnings"
+
+    def view(self) -> ClusterView:
+        """Return all servers as this one sees them."""
+        return self.here.view(self._standing())
+
+    def _standing(self) -> Standing:
+        """Return all that this server says about itself."""
+        neighbours, faults = self._neighbours, self._neighbours.faults()
+        own = [fault for part, texts in faults.items() if part not in _NOT_OWN_ISSUES for fault in texts]
+        return replace(
+            self.here.me,
+            problem="; ".join(faults.get("store", ())),
+            issues=tuple([*own, self.barred] if self.barred else own),
+            leads=neighbours.leading(),
+            gossip=tuple(neighbours.gossip.address),
+            sees=self.here.survey.alive(),
+        )
+
     def warnings(self) -> list[str]:
         """Return what puts the cluster at risk."""
-        here = self.here
-        risk = rules.risk(here.membership, here.members) if here.quorum else ""
-        return [warning for warning in (risk, *here.warnings.values()) if warning]
+        risks = advice.risks(self.view()) if self.here.quorum else []
+        return [*risks, *filter(None, self.here.warnings.values())]
 
     def failing_members(self) -> dict[str, str]:
-        """Return a message for each server that has a vote in the store but does not work, by its name."""
-        here = self.here
-        absent = rules.absent(here.membership, here.members) if here.quorum else ()
-        return dict.fromkeys(absent, rules.risk(here.membership, here.members)) if absent else {}
+        """Return a message for each other server that has a vote in the store but does not work, by its name."""
+        return advice.failing_members(self.view()) if self.here.quorum else {}
 
     async def remove(self, name: str) -> None:
         """Take the seat of a node that is gone, if it has one. Raises ReplicationError and StoreError."""
@@ -173,7 +240,7 @@ class Replication:
         """Answer another server."""
         here = self.here
         if isinstance(request, Look):
-            return Stands(here.me)
+            return Stands(self._standing())
         if isinstance(request, AskSeat):
             if (reply := objection(here, request)) is not None:
                 return reply
@@ -182,9 +249,13 @@ class Replication:
         if here.membership.stage is not Stage.MEMBER or not here.quorum:
             return NotYet(f"{here.name}: {here.problem or 'its etcd is starting'}")
         try:
-            return await (
-                self._roster.check(request) if isinstance(request, CheckSeat) else self._roster.admit(request)
-            )
+            match request:
+                case CheckSeat():
+                    return await self._roster.check(request)
+                case Compare(revision):
+                    return Fingerprint(await consistency.fingerprint(here, revision))
+                case AskSeat():
+                    return await self._roster.admit(request)
         except (StoreError, OSError) as error:
             return NotYet(f"{here.name}: {error}")
 
@@ -203,12 +274,12 @@ class Replication:
         """Work until cancelled. Raises ReplicationError if this server can't be part of the cluster."""
         stages = {Stage.NEW: self._find_store, Stage.ALONE: self._stay_alone, Stage.MEMBER: self._hold_seat}
         async with asyncio.TaskGroup() as group:
-            history, controlled = self._neighbours.history, None
-            if history is not None:
+            if (history := self._neighbours.history) is not None:
                 needed(group, history.run(self.here.survey.dialer), "the history")
+            needed(group, self._serve_control(), "control")
+            needed(group, self._meet_others(), "the search for absent members")
             while not self._stopping:
-                if controlled is None and not self.alone:
-                    controlled = needed(group, control.serve(self.here.directory, self._ask_to_recover), "control")
+                self._review()
                 try:
                     async with asyncio.timeout(None) as self._stage:
                         await stages[self.here.membership.stage]()
@@ -219,6 +290,39 @@ class Replication:
                 if self._recovery is not None:
                     await self._recover(self._recovery)
             await asyncio.Event().wait()  # the history goes on
+
+    async def _serve_control(self) -> None:
+        await self._recoverable.wait()
+        await control.serve(self.here.directory, self._ask_to_recover)
+
+    async def _meet_others(self) -> None:
+        here, gossip = self.here, self._neighbours.gossip
+        if not self._looked_around:
+            await meeting.look_around(here, gossip)
+            self._looked_around = True
+            self._review()
+        await meeting.call_absent_members(here, gossip)
+
+    def _review(self) -> None:
+        """Decide whether this server may lead, given what it has last heard of the others."""
+        here = self.here
+        here.note_recoveries()
+        me, others = here.me, here.survey.others
+        here.warn("rival", rules.about_rivals(me, others))
+        if not self._looked_around:
+            barred = "this server looks for the nodes that it knew"
+        else:
+            barred = rules.why_not_lead(me, others) if me.works or me.obsolete else None
+            barred = barred or rules.why_diverged(me, others)
+            if barred and barred != self.barred and not rules.why_give_up(me, others):
+                log.warning("%s", barred)
+        if me.obsolete or me.stage is Stage.MEMBER or (me.stage is Stage.NEW and (me.cluster or me.joins)):
+            self._recoverable.set()
+        keeps_store = me.stage is not Stage.NEW and not (barred and self._looked_around)
+        current = barred, here.membership.store_id if keeps_store else None
+        if current != (self.barred, self.store_id):
+            self.barred, self.store_id = current
+            self._neighbours.reviewed()
 
     def _interrupt(self) -> None:
         """End the work of the current stage."""
@@ -243,20 +347,37 @@ class Replication:
 
     async def _give_up(self, reason: str) -> None:
         """Stop using the store, in order to join the others."""
-        here = self.here
+        here, others = self.here, self.here.survey.others
         log.warning("this server joins the cluster anew: %s", reason)
-        here.record(here.membership.unseated() if here.me.used else Membership())
+        former = here.membership
+        stays = here.me.used and (former.stage is Stage.MEMBER or any(o.cluster == former.cluster for o in others))
+        here.record(former.unseated() if stays else Membership())
         here.state, before = None, here.store.place(None)
         self._neighbours.moved()
         if before is not None:
             await before.close()
         here.directory.mark_store_as_moved()
         await here.etcd.stop(at_once=True)
+        if former.stage is Stage.ALONE or (former.settled and await self._keep_records()):
+            log.info("what this server had until now is in %s", here.directory.old_store)
+
+    async def _keep_records(self) -> bool:
+        """Save what this server's stopped etcd has in a file that `recover --snapshot` can read: some of it may be on
+        no other server. Return whether that has worked."""
+        directory = self.here.directory
+        if not directory.has_etcd_data():
+            return False
+        try:
+            directory.keep_as_old_store(await write_store(directory.path, pages_on_disk(directory)))
+        except (ReplicationError, StoreError, OSError) as error:
+            log.warning("can't save the records that this server had: %s", error)
+            return False
+        return True
 
     # ---- new
 
     async def _find_store(self) -> None:
-        if not await find_seat(self.here, self._neighbours.rejection):
+        if not await find_seat(self.here, lambda: self._neighbours.gossip.rejection):
             await self._found()
 
     async def _found(self) -> None:
@@ -264,24 +385,26 @@ class Replication:
         here = self.here
         here.directory.set_store_aside()
         store = await self._opened_file()
-        here.membership = Membership(Stage.ALONE)  # the file says so
+        here.note(Membership(Stage.ALONE, new_id()))  # the store's file is enough to say so
         self._use(store)
 
     # ---- alone
 
     async def _stay_alone(self) -> None:
         here, neighbours = self.here, self._neighbours
+        if not here.store.placed:  # a recovery has failed
+            self._use(await self._opened_file())
         if neighbours.history is not None:
             await neighbours.history.end()
-        await neighbours.mirror.loaded.wait()
+        await here.mirror.loaded.wait()
         while self.alone:
             before = here.survey.others
             others = await here.survey.look()
-            if reason := rules.why_give_up(here.me, others):
+            self._review()
+            if reason := rules.why_give_up(here.me, others, replaceable=bool(others) and here.is_replaceable()):
                 return await self._give_up(reason)
-            if here.me.joins and (rival := rules.stronger_rival(here.me, others)) is not None:
-                raise ReplicationError(rules.two_stores(rival))
-            here.warn("rival", rules.about_rivals(here.me, others))
+            if reason := rules.why_end(here.me, others):
+                raise ReplicationError(reason)
             if others or before:
                 neighbours.seated()
             if self._asked:
@@ -311,7 +434,7 @@ class Replication:
         await etcd.prepare()
         log.info("another server asks to join: moving the store to etcd %s", program.version)
         here.directory.set_etcd_data_aside()
-        cluster, generation = here.membership.cluster or new_id(), here.membership.generation
+        cluster, generation = here.membership.cluster, here.membership.generation
         grown = Membership(Stage.MEMBER, cluster, generation, era=new_id(), version=program.version)
         await etcd.start(program, grown, new=True)
         await etcd.leading()
@@ -334,45 +457,49 @@ class Replication:
     async def _hold_seat(self) -> None:
         here = self.here
         here.directory.mark_store_as_moved()
-        await self._give_up(await Seatholder(here, self._roster, self._use, self._neighbours.seated).run())
+        seatholder = Seatholder(here, self._roster, self._use, self._review, self._neighbours.seated)
+        await self._give_up(await seatholder.run())
 
-    async def _ask_to_recover(self, snapshot: Path | None) -> None:
-        here = self.here
-        if self.alone:
-            raise ReplicationError(f"{here.name} is the only server and has its store: there is nothing to recover")
-        working = [
-            server for server in (here.me, *await here.roll_call()) if server.quorum or server.supersedes(here.me)
-        ]
-        if working and snapshot is None:
-            raise ReplicationError(
-                f"the store works on {rules.names(working)}, so there is nothing to recover; to get rid of a lost "
-                "server, use dkron cluster remove"
-            )
-        self._recovery = recovery = _Recovery(snapshot, asyncio.get_running_loop().create_future())
-        self._interrupt()
-        await recovery.done
+    # ---- recovery
 
-    async def _recover(self, recovery: _Recovery) -> None:
-        """Continue alone, with what this server's etcd or a snapshot has."""
-        here, directory = self.here, self.here.directory
+    async def _ask_to_recover(self, request: Recover) -> RecoveryPlan:
+        await recovery.check(self.here, request)
+        plan = await recovery.plan(self.here, request)
+        if not request.dry_run:
+            self._recovery = pending = _Recovery(request, asyncio.get_running_loop().create_future())
+            self._interrupt()
+            await pending.done
+        return plan
+
+    async def _recover(self, pending: _Recovery) -> None:
+        """Continue alone, with what this server's store or a snapshot has."""
+        here, directory, request = self.here, self.here.directory, pending.request
         self._recovery = None
         try:
-            if recovery.snapshot is None:
+            if request.file is None or self.alone:
                 await here.store.close()
                 await here.etcd.stop()
-            draft = await recovered_store(directory, Keys(here.settings.keyspace), recovery.snapshot)
+            draft = await recovery.recovered_store(here, request)
             directory.set_store_aside()
             draft.rename(directory.store)
             store = await self._opened_file()
-            latest = max([here.me, *here.survey.others], key=lambda server: (bool(server.cluster), server.generation))
-            here.record(Membership(Stage.ALONE, latest.cluster or new_id(), latest.generation + 1))
+            here.record(self._latest_membership().recovered())
         except (ReplicationError, StoreError, OSError) as error:
-            recovery.done.set_exception(ReplicationError(str(error)))
+            pending.done.set_exception(ReplicationError(str(error)))
             return
-        log.warning("recovered the cluster from %s: this server continues alone", recovery.snapshot or "its etcd")
+        log.warning("recovered the cluster from %s: this server continues alone", request.file or "its own data")
         here.state = None
         if (before := self._use(store)) is not None:
             await before.close()
         await here.etcd.stop(at_once=True)
         directory.set_etcd_data_aside()
-        recovery.done.set_result(None)
+        pending.done.set_result(None)
+
+    def _latest_membership(self) -> Membership:
+        """Return the cluster to recover, with its highest generation. A new machine knows it from the other servers."""
+        here = self.here
+        if not here.membership.cluster:
+            known = max([here.me, *here.survey.others], key=lambda server: (bool(server.cluster), server.generation))
+            here.membership = replace(here.membership, cluster=known.cluster, generation=known.generation)
+        here.note_recoveries()
+        return here.membership

@@ -11,12 +11,17 @@ from contextlib import asynccontextmanager, suppress
 from typing import Final
 from urllib.parse import urlsplit
 
+from msgspec.structs import replace
+
+from dkronpy.catalog.mirror import Mirror
 from dkronpy.config import Settings
 from dkronpy.model.member import Member
+from dkronpy.model.store_id import generations
 from dkronpy.replication import rules
+from dkronpy.replication.advice import ClusterView
 from dkronpy.replication.etcd.local import LocalEtcd
 from dkronpy.replication.files import DataDirectory, Membership, Stage
-from dkronpy.replication.rules import EtcdState, Standing
+from dkronpy.replication.rules import EtcdState, Progress, Standing
 from dkronpy.replication.store import MovableStore
 from dkronpy.replication.survey import Survey
 from dkronpy.rpc.channel import Keys
@@ -47,14 +52,18 @@ def common_settings(settings: Settings) -> dict[str, str]:
 
 
 class Situation:
-    """`nodes` returns those that gossip knows, `keys` the cluster's keys, and `used` whether the store has anything
-    that somebody would miss."""
+    """`nodes` returns those that gossip knows, and `now` the time (ns) that the servers agree on. `mirror` has the
+    records of `store`, and has to be set before any other use."""
+
+    mirror: Mirror
 
     def __init__(
-        self, settings: Settings, nodes: Callable[[], Sequence[Member]], keys: Keys, used: Callable[[], bool]
+        self, settings: Settings, nodes: Callable[[], Sequence[Member]], keys: Keys, now: Callable[[], int]
     ) -> None:
         self.settings = settings
         self.name = settings.node_name
+        self.nodes = nodes
+        self.now = now
         self.directory = DataDirectory(settings.data_dir)
         self.store = MovableStore()
         self.etcd = LocalEtcd(settings, self.directory, keys, self.wake)
@@ -62,12 +71,18 @@ class Situation:
         self.membership = Membership()
         self.state: EtcdState | None = None
         """What this server's etcd said last; None if it did not answer."""
+        self.etcd_down = ""
+        """Why this server's etcd does not run."""
+        self.on_disk: Progress | None = None
+        """How new the data in etcd's file is, while there is no majority."""
+        self.caught_up = time.monotonic()
+        """When (monotonic) this member last had everything that the majority had."""
+        self.differs: tuple[str, ...] = ()
         self.snapshot = 0
         self.problem = ""
         """Why this server can't use its store."""
         self.warnings: dict[str, str] = {}
         """What else is wrong, by subject."""
-        self._used = used
         self._started = time.time_ns()
         self._woken = asyncio.Event()
         self._own_turn = asyncio.Lock()
@@ -84,7 +99,7 @@ class Situation:
             membership.cluster,
             membership.generation,
             membership.era,
-            used=self._used(),
+            used=bool(self.mirror.jobs or self.mirror.concurrency_groups) or self._has_other_records(),
             joins=basis.joins,
             started=basis.started,
             url=self.etcd.url,
@@ -94,7 +109,39 @@ class Situation:
             has_turn=self._has_turn,
             snapshot=self.snapshot,
             problem=self.problem,
+            voters=tuple(membership.voters),
+            newest=membership.newest,
+            etcd_down=bool(self.etcd_down),
+            progress=self._progress(),
+            lag=time.monotonic() - self.caught_up if self.quorum else 0.0,
+            differs=self.differs,
         )
+
+    def _progress(self) -> Progress | None:
+        if self.state is None or not self.state.quorum:
+            return self.on_disk
+        cursor = self.mirror.cursor if self.store.placed else None
+        return Progress(self.state.revision, 0 if cursor is None else cursor.value.time)
+
+    def _has_other_records(self) -> bool:
+        """Whether the store may have anything from users that a job directory can't define."""
+        mirror = self.mirror
+        named = (mirror.channels, mirror.secrets, mirror.roles, mirror.tokens, mirror.calendars)
+        chosen = mirror.zone is not None and mirror.zone.by and not mirror.zone.follows
+        return not mirror.loaded.is_set() or any((*named, mirror.settings, chosen))
+
+    def is_replaceable(self) -> bool:
+        """Whether the store only has what this server's job directory defines, and would define again."""
+        defined = (*self.mirror.jobs.values(), *self.mirror.concurrency_groups.values())
+        from_directory = self.settings.job_dir is not None and all(record.value.source for record in defined)
+        return from_directory and not self._has_other_records()
+
+    def view(self, me: Standing | None = None) -> ClusterView:
+        """Return what this server knows of all servers. `me` may say more than the property does."""
+        survey = self.survey
+        known = self.membership.addresses.keys() | survey.alive().keys()
+        refusing = {name: reason for name, reason in survey.refusing.items() if name in known}
+        return ClusterView(me or self.me, survey.others, survey.silent, refusing)
 
     @property
     def quorum(self) -> bool:
@@ -120,9 +167,26 @@ class Situation:
 
     def record(self, membership: Membership) -> None:
         """Raises OSError, and then changes nothing."""
+        membership = replace(membership, address=self.settings.advertise_rpc_addr)
         if membership != self.membership:
             self.directory.save(membership)
             self.membership = membership
+
+    def note(self, membership: Membership) -> None:
+        """Record a change that counts even if the disk is full, and that the next start can do without."""
+        try:
+            self.record(membership)
+        except OSError as error:
+            log.warning("can't write cluster.json in %s: %s", self.directory.path, error.strerror)
+            self.membership = membership
+
+    def note_recoveries(self) -> None:
+        """Remember if any node, alive or not, has seen a later recovery of the cluster than this server has."""
+        membership = self.membership
+        heard = [*generations(membership.cluster, self.nodes()).values()]
+        heard += [max(s.generation, s.newest) for s in self.survey.others if s.cluster == membership.cluster]
+        if (newest := max(heard, default=0)) > max(membership.generation, membership.newest):
+            self.note(replace(membership, newest=newest))
 
     def report(self, problem: str) -> None:
         """Record why this server can't use its store; "" if it can. Brief problems are not logged."""

@@ -1,9 +1,10 @@
-"""Snapshots and recovery. Both write the records of etcd to an embedded store, which one server can use by itself."""
+"""Copies the records of etcd to an embedded store, which one server can use by itself: for snapshots and recoveries."""
 
 from __future__ import annotations
 
 import asyncio
 import fcntl
+import logging
 import mmap
 import shutil
 from collections.abc import AsyncGenerator, AsyncIterable, Sequence
@@ -11,15 +12,15 @@ from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Final
 
-from msgspec.structs import replace
-
-from dkronpy.backup.restore import AHEAD
-from dkronpy.catalog.keys import Keys, encode
+from dkronpy.catalog.keys import Keys
 from dkronpy.files import bolt
 from dkronpy.replication.files import DataDirectory, ReplicationError
+from dkronpy.replication.rules import Progress
 from dkronpy.replication.store import write_all
-from dkronpy.store.contract import Delete, Put, StoreError
+from dkronpy.store.contract import Store
 from dkronpy.store.embedded.store import SqliteStore
+
+log = logging.getLogger(__name__)
 
 Pairs = Sequence[tuple[str, bytes]]
 
@@ -51,66 +52,73 @@ def _delete(store: Path) -> None:
         file.unlink()
 
 
-async def recovered_store(directory: DataDirectory, keys: Keys, snapshot: Path | None) -> Path:
-    """Return a temporary file with the records of a snapshot, or else of the stopped etcd, and a much higher epoch.
-    Raises ReplicationError."""
-    try:
-        if snapshot is None:
-            draft = await write_store(directory.path, pages_on_disk(directory))
-        else:
-            _delete(draft := directory.path / _DRAFT)
-            await asyncio.to_thread(shutil.copyfile, snapshot, draft)
-        await _raise_epoch(draft, keys)
-    except (ReplicationError, StoreError, OSError, ValueError) as error:
-        why = f"{error}".replace(str(directory.path / _DRAFT), "it")
-        if snapshot is not None:
-            raise ReplicationError(f"can't use the snapshot {snapshot}: {why}") from error
-        newest = next(reversed(directory.all_snapshots()), "FILE")
-        raise ReplicationError(f"{why}; recover on another server, or add --snapshot {newest}") from error
+async def copy_store(directory: Path, file: Path) -> Path:
+    """Copy a closed embedded store to a temporary file in the directory, and return that. Raises OSError."""
+    draft = directory / _DRAFT
+    _delete(draft)
+    await asyncio.to_thread(shutil.copyfile, file, draft)
     return draft
 
 
-async def _raise_epoch(file: Path, keys: Keys) -> None:
-    """Nodes may have seen newer leaders than this server has."""
-    store = SqliteStore(file)
-    await store.open()
-    try:
-        entry = await store.get(keys.epoch())
-        if entry is None:
-            raise ValueError(f"it has no cluster in the keyspace {keys.root[:-1]}")
-        epoch = keys.epoch.decode(entry.value)
-        raised = replace(epoch, epoch=epoch.epoch + AHEAD)
-        await store.commit([], [Put(keys.epoch(), encode(raised)), Delete(keys.lease())])
-    finally:
-        await store.close()
+async def pages_of(store: Store, prefix: str = "") -> AsyncGenerator[Pairs]:
+    """Yield the records of an open store. Raises StoreError."""
+    after, more = "", True
+    while more:
+        page = await store.list(prefix, after=after, limit=_PAGE)
+        yield [(entry.key, entry.value) for entry in page.entries]
+        after, more = (page.entries[-1].key, True) if page.more else ("", False)
 
 
-async def pages_on_disk(directory: DataDirectory) -> AsyncGenerator[Pairs]:
-    """Yield what a stopped etcd has stored. Raises ReplicationError."""
-    file = directory.etcd_data / "member/snap/db"
-    try:
-        pairs = await asyncio.to_thread(_read, file)
-    except BlockingIOError:
-        raise ReplicationError("its etcd runs, but has no majority: start the other servers, or stop it") from None
-    except (OSError, ValueError) as error:
-        raise ReplicationError(f"can't read {file}: {getattr(error, 'strerror', error)}") from error
+# ---- etcd's own file. Without a majority, etcd does not answer, and the format is the same in all versions 3.
+
+
+async def pages_on_disk(directory: DataDirectory, *, running: bool = False) -> AsyncGenerator[Pairs]:
+    """Yield what an etcd has stored that is stopped, or is `running` without a majority. Raises ReplicationError."""
+    _, pairs = await _read_etcd(directory, running=running)
     for start in range(0, len(pairs), _PAGE):
         yield pairs[start : start + _PAGE]
 
 
-def _read(file: Path) -> Pairs:
-    """Return the keys and values in etcd's own file. Without a majority, etcd does not answer, and the format is the
-    same in all versions 3."""
+async def progress_on_disk(directory: DataDirectory, keys: Keys) -> Progress:
+    """Return how new the data of an etcd without a majority is. Data that can't be read counts as none."""
+    try:
+        revision, pairs = await _read_etcd(directory, running=True)
+    except ReplicationError as error:
+        log.warning("%s", error)
+        return Progress(0, 0)
+    cursor = dict(pairs).get(keys.cursor())
+    return Progress(revision, 0 if cursor is None else keys.cursor.decode(cursor).time)
+
+
+async def _read_etcd(directory: DataDirectory, *, running: bool) -> tuple[int, Pairs]:
+    file = directory.etcd_data / "member/snap/db"
+    try:
+        return await asyncio.to_thread(_read, file, running=running)
+    except BlockingIOError:
+        raise ReplicationError("its etcd runs, but has no majority: start the other servers, or stop it") from None
+    except (OSError, ValueError) as error:
+        raise ReplicationError(f"can't read {file}: {getattr(error, 'strerror', error)}") from error
+
+
+def _read(file: Path, *, running: bool) -> tuple[int, Pairs]:
+    """Return the newest revision, and the keys and values. A running etcd keeps the file locked, but writes nothing
+    without a majority."""
     from aetcd import rpc
+    from google.protobuf.message import DecodeError
 
     newest: dict[bytes, tuple[bytes, bytes]] = {}
     with file.open("rb") as opened:
-        fcntl.flock(opened, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        if not running:
+            fcntl.flock(opened, fcntl.LOCK_SH | fcntl.LOCK_NB)
         try:
             for (bucket, revision), value in bolt.entries(mmap.mmap(opened.fileno(), 0, access=mmap.ACCESS_READ)):
                 if bucket == b"key":
                     pair = rpc.KeyValue.FromString(value)
                     newest[pair.key] = max(newest.get(pair.key, (b"", b"")), (revision, pair.value))
+        except DecodeError as error:
+            raise ValueError("a record is damaged") from error
         finally:
             fcntl.flock(opened, fcntl.LOCK_UN)  # the mapping would keep the lock
-    return [(key.decode(), value) for key, (revision, value) in newest.items() if len(revision) == _REVISION]
+    last = max((revision for revision, _ in newest.values()), default=b"")
+    pairs = [(key.decode(), value) for key, (revision, value) in newest.items() if len(revision) == _REVISION]
+    return int.from_bytes(last[:8]), pairs

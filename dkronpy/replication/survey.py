@@ -4,17 +4,18 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Final
 
 import msgspec
-from aiohttp import ClientError, WSServerHandshakeError, web
+from aiohttp import ClientConnectorError, ClientError, ClientSSLError, WSServerHandshakeError, web
 
 from dkronpy.model.member import Member
+from dkronpy.replication.advice import OTHER_KEY
 from dkronpy.replication.files import Membership, Stage
 from dkronpy.replication.rules import Standing
-from dkronpy.rpc.channel import Channel, ChannelError, Keys, answer, one_by_one
-from dkronpy.rpc.dialer import Dialer
+from dkronpy.rpc.channel import Channel, ChannelError, Keys, Unauthenticated, answer, one_by_one
+from dkronpy.rpc.dialer import Dialer, WrongPeer
 from dkronpy.rpc.tls import Handler, websocket_handler
 
 log = logging.getLogger(__name__)
@@ -51,6 +52,16 @@ class CheckSeat(msgspec.Struct, frozen=True, tag=True):
     ready: bool
 
 
+class Compare(msgspec.Struct, frozen=True, tag=True):
+    """Asks a member for the fingerprint of its records at this revision of etcd."""
+
+    revision: int
+
+
+class Fingerprint(msgspec.Struct, frozen=True, tag=True):
+    digest: str
+
+
 class Stands(msgspec.Struct, frozen=True, tag=True):
     standing: Standing
 
@@ -71,11 +82,13 @@ class Denied(msgspec.Struct, frozen=True, tag=True):
 
 
 class Unseated(msgspec.Struct, frozen=True, tag=True):
-    """The seat does not exist."""
+    """The seat does not exist. `urls` are those of the seats that do, by name."""
+
+    urls: dict[str, str] = msgspec.field(default_factory=dict[str, str])
 
 
-Request = Look | AskSeat | CheckSeat
-Reply = Stands | Seated | NotYet | Denied | Unseated
+Request = Look | AskSeat | CheckSeat | Compare
+Reply = Stands | Seated | NotYet | Denied | Unseated | Fingerprint
 
 # ---- Asking and answering.
 
@@ -94,6 +107,8 @@ class Survey:
         """The servers that answered the last `look`."""
         self.silent: list[str] = []
         """Those that it asked in vain."""
+        self.refusing: dict[str, str] = {}
+        """Why servers could not be asked although something answered at their address, by name."""
         self.addresses: dict[str, str] = {}
         """The RPC addresses of all that were ever asked."""
 
@@ -107,17 +122,24 @@ class Survey:
         alive = self.alive()
         asked = {**(remembered or {}), **alive}
         self.addresses |= asked
-        replies = await asyncio.gather(*(self.ask(name, Look(), LOOKING) for name in asked))
-        self.others = [reply.standing for reply in replies if isinstance(reply, Stands)]
+        self.others = await self.call(asked.items(), LOOKING)
         self.silent = sorted(alive.keys() - {other.name for other in self.others})
         return self.others
 
+    async def call(self, servers: Iterable[tuple[str, str]], seconds: float) -> list[Standing]:
+        """Ask servers, given as (name, RPC address), for their standing. Return those that answer in time."""
+        replies = await asyncio.gather(*(self._ask(name, address, Look(), seconds) for name, address in servers))
+        return [reply.standing for reply in replies if isinstance(reply, Stands)]
+
     async def ask(self, name: str, request: Request, seconds: float = CHANGING) -> Reply:
         """Return a server's reply; `NotYet` if there is none."""
-        address = self.addresses[name]
+        return await self._ask(name, self.addresses[name], request, seconds)
+
+    async def _ask(self, name: str, address: str, request: Request, seconds: float) -> Reply:
+        refusal = None
         try:
             async with asyncio.timeout(seconds):
-                return await self.dialer.ask(
+                reply = await self.dialer.ask(
                     name,
                     address,
                     PATH,
@@ -131,8 +153,27 @@ class Survey:
         except (ChannelError, ClientError, OSError) as error:
             unknown_path = isinstance(error, WSServerHandshakeError) and error.status == 404
             if unknown_path and self.alive().get(name) == address:  # an older release, not an agent at its old address
-                return Stands(Standing(name, Stage.OUTSIDE))
-            return NotYet(f"{name} does not answer at {address}: {str(error) or 'it takes too long'}")
+                reply = Stands(Standing(name, Stage.OUTSIDE))
+            else:
+                reply = NotYet(f"{name} does not answer at {address}: {str(error) or 'it takes too long'}")
+                refusal = _refusal(error)
+        if isinstance(request, Look):  # servers of 0.3.0 hang up on requests that they don't know
+            if refusal is None:
+                self.refusing.pop(name, None)
+            else:
+                self.refusing[name] = refusal
+        return reply
+
+
+def _refusal(error: Exception) -> str | None:
+    """Return why a server can't be asked although it may well run at its address. None if it does not seem to."""
+    cause = error.__cause__
+    if isinstance(cause, Unauthenticated):
+        return OTHER_KEY
+    nobody_listens = isinstance(cause, ClientConnectorError) and not isinstance(cause, ClientSSLError)
+    if isinstance(error, WrongPeer) or nobody_listens or not isinstance(error, ChannelError):
+        return None
+    return f"can't be asked: {error}"
 
 
 def handler(name: str, keys: Keys, reply: Callable[[Request], Awaitable[Reply]]) -> Handler:

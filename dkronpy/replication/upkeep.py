@@ -120,6 +120,7 @@ class EtcdUpkeep:
     async def _take_snapshot(self, state: rules.EtcdState) -> None:
         here = self._here
         starting = time.monotonic() - self._began < state.in_use / 1e6  # a large store takes long to load, too
-        if not starting and abs(time.time_ns() - here.snapshot) >= SNAPSHOTS:
-            here.directory.add_snapshot(await write_store(here.directory.path, here.etcd.client.pages()))
-            here.snapshot = time.time_ns()
+        if not starting and abs(here.now() - here.snapshot) >= SNAPSHOTS:
+            draft = await write_store(here.directory.path, here.etcd.client.pages())
+            here.directory.add_snapshot(draft, here.now())
+            here.snapshot = here.directory.snapshot_time()

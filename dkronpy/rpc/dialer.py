@@ -33,6 +33,10 @@ Dial = Callable[[str, ssl.SSLContext | bool], Awaitable[ClientWebSocketResponse]
 """Connects with a scheme, and for https with a TLS context."""
 
 
+class WrongPeer(ChannelError):
+    """Another node of the cluster has the address now."""
+
+
 def open_session() -> ClientSession:
     """Return a session for a Dialer. By default, aiohttp would allow only 100 connections at a time, but a leader needs
     one to every node."""
@@ -102,7 +106,7 @@ class Dialer:
         async with self.connect(address, path, longest=longest) as socket:
             channel = await greet(socket, kind, node, keys, reply)
             if channel.peer != peer:
-                raise ChannelError(f"{address} is {channel.peer}")
+                raise WrongPeer(f"{address} is {channel.peer}")
             channel.send(request)
             async with one_by_one(channel) as replies:
                 return await anext(replies)

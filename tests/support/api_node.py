@@ -40,8 +40,8 @@ from dkronpy.model.member import Member, Peer, PeerState
 from dkronpy.model.notification import Notification
 from dkronpy.model.records import RunRecord, SourceReport
 from dkronpy.notify.http import NotSent
+from dkronpy.replication.advice import ClusterView
 from dkronpy.replication.files import Membership
-from dkronpy.replication.rules import Standing
 from dkronpy.store.contract import Delete, Operation, Put, Store
 from dkronpy.store.embedded.store import SqliteStore
 from tests.support.memory_history import MemoryHistory
@@ -85,7 +85,7 @@ class FakeCluster:
     others: list[Member] = field(default_factory=list)
     keys: FakeKeyring | None = None
     membership: Membership = field(default_factory=Membership)
-    standings: list[Standing] = field(default_factory=list)
+    view: ClusterView | None = None
     removed: list[str] = field(default_factory=list)
     dismissed: list[str] = field(default_factory=list)
     deaf: list[str] = field(default_factory=list)
@@ -105,8 +105,8 @@ class FakeCluster:
     def peers(self) -> Sequence[Peer]:
         return [Peer(self.name, "127.0.0.1:6868", PeerState.LEADER)]
 
-    def store_members(self) -> tuple[Membership, Sequence[Standing]]:
-        return self.membership, self.standings
+    def store_members(self) -> tuple[Membership, ClusterView | None]:
+        return self.membership, self.view
 
     async def remove(self, name: str) -> None:
         self.removed.append(name)

@@ -273,7 +273,8 @@ class Cluster:
         def whole(server: ClusterNode) -> bool:
             members = server.store_members()
             working = {*members.values()} <= {"leader", "follower"}
-            return members.keys() == {s.name for s in servers} and working and server.is_current()
+            whole = members.keys() == {s.name for s in servers} and working and server.is_current()
+            return whole and "is unhealthy" not in server.problems()
 
         until(lambda: all(map(whole, servers)), 120, "all servers are members of the store")
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable
 from itertools import pairwise
 from typing import Final, TypeVar
@@ -78,7 +79,7 @@ class EtcdClient:
     async def seats(self, *, agreed: bool = False) -> tuple[Seat, ...]:
         """Return the members as this one knows them. With `agreed`, it first catches up with the majority."""
         if agreed:
-            await self._range(rpc.RangeRequest(key=_EVERYTHING, keys_only=True))
+            await self.agreed_revision()
         listed = await self._call(lambda to: rpc.ClusterStub(to).MemberList(rpc.MemberListRequest(), timeout=QUICK))
         return _seats(listed.members)
 
@@ -105,6 +106,24 @@ class EtcdClient:
         await self._call(lambda to: rpc.MaintenanceStub(to).MoveLeader(request, timeout=AGREED))
 
     # ---- data
+
+    async def agreed_revision(self) -> int:
+        """Wait until this member has applied all that the majority has agreed on, and return its revision."""
+        return (await self._range(rpc.RangeRequest(key=_EVERYTHING, keys_only=True))).header.revision
+
+    async def fingerprint(self, keys: Iterable[str], revision: int) -> str:
+        """Return a digest of these keys as they were at a revision; "" if this member does not have that revision,
+        although it has caught up."""
+        digest = hashlib.sha256()
+        for key in keys:
+            try:
+                found = await self._range(rpc.RangeRequest(key=key.encode(), revision=revision))
+            except Unavailable as error:
+                if "mvcc: required revision" in str(error):  # it is in the future, or has been compacted
+                    return ""
+                raise
+            digest.update(repr([(pair.mod_revision, pair.value) for pair in found.kvs]).encode())
+        return digest.hexdigest()
 
     async def compact(self, revision: int) -> None:
         """Forget the changes up to this revision on all members, unless they have already."""

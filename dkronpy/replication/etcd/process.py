@@ -172,9 +172,13 @@ class EtcdProcess:
             shutil.copy(self._log, self._log.with_suffix(".log.1"))
             os.truncate(self._log, 0)
 
+    def lacks_room(self) -> bool:
+        """Whether the disk is too full for etcd to start. Raises OSError."""
+        return shutil.disk_usage(self._directory).free < _LITTLE_ROOM
+
     def why_ended(self) -> str:
         """Return what the disk or the end of the log says. Raises OSError."""
-        if shutil.disk_usage(self._directory).free < _LITTLE_ROOM:
+        if self.lacks_room():
             return f"the disk of {self._directory} is full: free some space"
         with self._log.open("rb") as file:
             file.seek(max(file.seek(0, os.SEEK_END) - 20_000, 0))

@@ -10,7 +10,7 @@ export function NodeState({ node }) {
 }
 
 /** Tags that every node has, which are hidden. */
-const DULL = new Set(['node', 'rpc_addr', 'port', 'dkron_rpc_addr', 'http_addr', 'http_scheme', 'version', 'dkron_version', 'dkron_server', 'dkron_executors', 'dkron_timezone', 'server', 'role']);
+const DULL = new Set(['node', 'rpc_addr', 'port', 'dkron_rpc_addr', 'http_addr', 'http_scheme', 'version', 'dkron_version', 'dkron_server', 'dkron_executors', 'dkron_store', 'dkron_timezone', 'server', 'role']);
 
 export function Tags({ tags, all = false }) {
   const shown = Object.entries(tags ?? {}).filter(([key, value]) => all || !DULL.has(key) || (key === 'role' && value !== 'dkron'));
