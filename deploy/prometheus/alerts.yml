@@ -183,6 +183,50 @@ groups:
           summary: The server {{ $labels.instance }} is short of processor time
           description: It responds slowly and may lose the lead. Move work off its machine, or give it more CPUs.
 
+  # Only servers that run etcd themselves export these metrics.
+  - name: dkron store
+    rules:
+      - alert: DkronStoreMemberFailing
+        expr: min by (node) (dkron_store_member_healthy{job="dkron"}) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster can't count on the server {{ $labels.node }}
+          description: dkron cluster status says what is wrong with it, and how many more servers may fail.
+
+      - alert: DkronStoreNoMajority
+        expr: max(dkron_store_failure_tolerance{job="dkron"}) < 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The servers have no majority in the store
+          description: No run starts. dkron cluster status shows the servers that answer, and what to do.
+
+      - alert: DkronStoreNearQuota
+        expr: dkron_store_size_bytes{job="dkron"} / dkron_store_quota_bytes{job="dkron"} > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The store on {{ $labels.instance }} takes {{ $value | humanizePercentage }} of its quota
+          description: At the quota, no run starts. Raise etcd-quota on all servers, and restart them one by one.
+
+      - alert: DkronStoreMemberBehind
+        expr: dkron_store_lag_seconds{job="dkron"} > 20
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: The store on {{ $labels.instance }} is {{ $value | humanizeDuration }} behind the others
+          description: Check its disk, and the network between the servers.
+
+      # Each member takes a snapshot every hour.
+      - alert: DkronStoreSnapshotOld
+        expr: dkron_store_snapshot_age_seconds{job="dkron"} > 3 * 3600
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has taken no snapshot of the store for {{ $value | humanizeDuration }}"
+          description: Run dkron status against this server to see why.
+
   - name: dkron nodes
     rules:
       - record: dkron:node_failed

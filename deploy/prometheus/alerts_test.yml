@@ -437,6 +437,64 @@ tests:
                 Jobs still run, and their results wait on the nodes' disks. Check that the history's database is up, has free
                 space, and can be reached from the leader.
 
+  - name: one member of the store fails, and later another one
+    interval: 1m
+    input_series:
+      - {series: 'dkron_store_member_healthy{job="dkron", instance="server-1:8080", node="n3"}', values: 1 0 1 0x20}
+      - {series: 'dkron_store_member_healthy{job="dkron", instance="server-2:8080", node="n3"}', values: 1 0 1 0x20}
+      - {series: 'dkron_store_failure_tolerance{job="dkron", instance="server-1:8080"}', values: 1 0 1 0x9 -1x10}
+      - {series: 'dkron_store_failure_tolerance{job="dkron", instance="server-3:8080"}', values: 1 -1x20}
+    alert_rule_test:
+      - {eval_time: 7m, alertname: DkronStoreMemberFailing}
+      - eval_time: 8m
+        alertname: DkronStoreMemberFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, node: n3}
+            exp_annotations:
+              summary: The cluster can't count on the server n3
+              description: dkron cluster status says what is wrong with it, and how many more servers may fail.
+      - {eval_time: 10m, alertname: DkronStoreNoMajority}
+      - eval_time: 15m
+        alertname: DkronStoreNoMajority
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: The servers have no majority in the store
+              description: No run starts. dkron cluster status shows the servers that answer, and what to do.
+
+  - name: a member of the store fills up, falls behind, and takes no snapshot
+    interval: 5m
+    input_series:
+      - {series: 'dkron_store_size_bytes{job="dkron", instance="server-1:8080"}', values: 50 90 50 90x10}
+      - {series: 'dkron_store_quota_bytes{job="dkron", instance="server-1:8080"}', values: 100x13}
+      - {series: 'dkron_store_lag_seconds{job="dkron", instance="server-1:8080"}', values: 3 3 3 3 60x9}
+      - {series: 'dkron_store_snapshot_age_seconds{job="dkron", instance="server-1:8080"}', values: 10200+300x13}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: DkronStoreNearQuota}
+      - {eval_time: 15m, alertname: DkronStoreMemberBehind}
+      - {eval_time: 15m, alertname: DkronStoreSnapshotOld}
+      - eval_time: 30m
+        alertname: DkronStoreNearQuota
+        exp_alerts:
+          - exp_labels: {severity: warning, job: dkron, instance: "server-1:8080"}
+            exp_annotations:
+              summary: The store on server-1:8080 takes 90% of its quota
+              description: At the quota, no run starts. Raise etcd-quota on all servers, and restart them one by one.
+      - eval_time: 30m
+        alertname: DkronStoreMemberBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, job: dkron, instance: "server-1:8080"}
+            exp_annotations:
+              summary: The store on server-1:8080 is 1m 0s behind the others
+              description: Check its disk, and the network between the servers.
+      - eval_time: 30m
+        alertname: DkronStoreSnapshotOld
+        exp_alerts:
+          - exp_labels: {severity: warning, job: dkron, instance: "server-1:8080"}
+            exp_annotations:
+              summary: server-1:8080 has taken no snapshot of the store for 3h 20m 0s
+              description: Run dkron status against this server to see why.
+
   - name: a disk fills, and a certificate ends
     interval: 5m
     input_series:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from aiohttp.test_utils import TestClient
 
 from dkronpy.model.member import Member, MemberStatus
+from dkronpy.replication.advice import ClusterView
 from dkronpy.replication.files import Membership, Seat, Stage
 from dkronpy.replication.rules import EtcdState, Standing
 from tests.integration.api.conftest import problem
@@ -20,7 +21,8 @@ async def test_a_single_server_has_no_members(api: TestClient) -> None:
 
 async def test_members_that_do_not_answer_are_listed(node: ApiNode, api: TestClient) -> None:
     node.cluster.membership = Membership(Stage.MEMBER, "c", 2, "e", seats=SEATS)
-    node.cluster.standings = [Standing("s1", Stage.MEMBER, etcd=EtcdState("3.5.1", size=9, quorum=True, leads=True))]
+    etcd = EtcdState("3.5.1", size=9, quorum=True, leads=True)
+    node.cluster.view = ClusterView(Standing("s1", Stage.MEMBER, etcd=etcd, voters=("s1", "s2")))
     async with api.get("/v1/store") as response:
         store = await response.json()
     assert (store["tolerates"], store["recoveries"]) == (-1, 2)

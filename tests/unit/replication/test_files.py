@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import time
 from datetime import UTC, datetime
 
 import pytest
@@ -76,9 +77,18 @@ def test_only_the_newest_snapshots_are_kept(directory):
     for hour in range(KEPT):
         (directory.snapshots / f"2020-01-01T{hour:02}0000Z.db").touch()
     (draft := directory.path / "draft").write_text("new")
-    directory.add_snapshot(draft)
+    directory.add_snapshot(draft, time.time_ns())
     kept = directory.all_snapshots()
     assert (len(kept), kept[0].name, kept[-1].read_text()) == (KEPT, "2020-01-01T010000Z.db", "new")
+
+
+def test_a_snapshot_from_under_a_wrong_clock_does_not_stay_the_newest(directory):
+    now = time.time_ns()
+    for text, at in (("wrong", now + 365 * 86400 * 10**9), ("right", now)):
+        (draft := directory.path / "draft").write_text(text)
+        directory.add_snapshot(draft, at)
+    assert [file.read_text() for file in directory.all_snapshots()] == ["wrong", "right"]
+    assert directory.snapshot_time() == now
 
 
 def test_the_socket_of_a_deep_directory_has_a_short_path(tmp_path):

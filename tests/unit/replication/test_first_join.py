@@ -8,6 +8,7 @@ import pytest
 
 from dkronpy.config import Settings
 from dkronpy.replication import joining
+from dkronpy.replication.advice import ClusterView
 from dkronpy.replication.files import Stage
 from dkronpy.replication.rules import Standing
 
@@ -27,8 +28,9 @@ async def test_a_new_server_waits_for_its_providers(monkeypatch, entry, attempt,
 
     here = SimpleNamespace(
         settings=Settings.model_validate({"retry_join": [entry]}),
-        me=Standing("a", Stage.NEW),
+        me=Standing("a", Stage.NEW, joins=True),
         survey=SimpleNamespace(silent=[]),
+        view=lambda: ClusterView(here.me),
         roll_call=roll_call,
         report=lambda _: None,
         pause=pause,

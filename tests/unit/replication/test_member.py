@@ -33,9 +33,10 @@ def joining(complaint: str) -> member.Seatholder:
         roll_call=nothing,
         pause=nothing,
         report=lambda _: None,
+        etcd_down="",
         warn=lambda *_: None,
     )
-    return member.Seatholder(here, None, lambda _: None, lambda: None)
+    return member.Seatholder(here, None, lambda _: None, lambda: None, lambda: None)
 
 
 async def test_asks_again_if_its_seat_was_taken_back() -> None:

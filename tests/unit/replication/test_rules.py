@@ -9,29 +9,10 @@ import pytest
 from dkronpy.replication import rules
 from dkronpy.replication.files import Membership, Seat, Stage
 from dkronpy.replication.rules import EtcdState, Standing
+from tests.unit.replication.standings import LEADS, alone, member, new, views
 
 MB = 1 << 20
-WORKS = EtcdState("3.4.23", quorum=True)
-LEADS = EtcdState("3.4.23", quorum=True, leads=True)
 THREE = Membership(Stage.MEMBER, "c", era="e", seats=tuple(Seat(n, f"s{n}", f"https://old{n}") for n in (1, 2, 3)))
-
-
-def new(name, **more):
-    return Standing(name, Stage.NEW, joins=True, **more)
-
-
-def alone(name, **more):
-    return Standing(name, Stage.ALONE, **more)
-
-
-def member(name, etcd=WORKS, **more):
-    return Standing(
-        name, Stage.MEMBER, **{"cluster": "c", "era": "e", "etcd": etcd, "url": f"https://old{name[1]}"} | more
-    )
-
-
-def views(servers):
-    return [(me, [other for other in servers if other is not me]) for me in servers]
 
 
 def test_exactly_one_of_several_new_servers_makes_the_store():
@@ -61,7 +42,7 @@ def test_a_recovered_server_supersedes_a_working_majority():
     survivor, old = alone("s3", cluster="c", generation=1, joins=True, started=9), [member("s1"), member("s2")]
     assert "recovered without this server" in rules.why_give_up(old[0], [old[1], survivor])
     assert rules.why_give_up(survivor, old) is None
-    assert rules.stronger_rival(survivor, old) is None
+    assert rules.stronger_rivals(survivor, old) == []
     assert rules.about_rivals(survivor, old) == ""
     assert rules.host_of(new("n"), [*old, survivor]) is survivor
     assert rules.host_of(new("n", cluster="c", generation=1), old) is None
@@ -74,15 +55,51 @@ def test_of_two_stores_exactly_one_stays_and_none_in_use_is_given_up():
             Standing(name, Stage.MEMBER if era else Stage.ALONE, name, 0, era and name, used, joins, started)
             for name, started, (used, joins, era) in (("a", 1, first), ("b", 2, second))
         ]
-        assert sum(rules.stronger_rival(me, others) is None for me, others in views(pair)) == 1
+        assert sum(not rules.stronger_rivals(me, others) for me, others in views(pair)) == 1
         leaving = [me for me, others in views(pair) if rules.why_give_up(me, others)]
         assert [server.used for server in leaving] == ([] if first[0] and second[0] else [False])
 
 
 def test_the_server_that_was_there_first_stays():
     first, second = alone("z", joins=True, started=1), alone("a", joins=True, started=2)
-    assert rules.stronger_rival(second, [first]) is first
-    assert rules.stronger_rival(first, [Standing("o", Stage.OUTSIDE, joins=True, started=2)]) is None
+    assert rules.stronger_rivals(second, [first]) == [first]
+    assert rules.stronger_rivals(first, [Standing("o", Stage.OUTSIDE, joins=True, started=2)]) == []
+
+
+def test_a_new_store_gives_way_to_the_cluster_that_has_a_place_in_its_name():
+    replaced, cluster = alone("s1", cluster="other"), [member("s2"), member("s3")]
+    assert "has a place in its name" in rules.why_give_up(replaced, cluster, replaceable=True)
+    assert rules.why_give_up(replaced, cluster) is None  # somebody has put jobs there by hand
+    assert "empty --data-dir (probably s1)" in rules.why_end(replaced, cluster)
+    assert "does not lead" in rules.why_not_lead(replaced, cluster)
+    assert rules.why_not_lead(cluster[0], [cluster[1], replaced]) is None
+
+
+def test_a_disk_from_before_the_cluster_grew_joins_it():
+    assert "before the cluster grew" in rules.why_give_up(alone("s1", cluster="c"), [member("s2"), member("s3")])
+
+
+def test_a_store_is_not_given_up_for_one_without_a_majority():
+    assert rules.why_give_up(alone("s1", cluster="c"), [member("s2", etcd=None)], replaceable=True) is None
+
+
+def test_a_server_that_has_heard_of_a_recovery_does_not_lead():
+    old = member("s1", newest=1)
+    assert "recovered without this server" in rules.why_not_lead(old, [member("s2")])
+    assert rules.why_give_up(old, [member("s2")]) is None  # it keeps its data until it meets the survivor
+
+
+@pytest.mark.parametrize("noticed_by", [("s1",), ("s2", "s3"), ("s1", "s2", "s3")])
+def test_the_member_that_differs_from_the_two_others_copies_their_records(noticed_by):
+    differs = {"s1": ("s2", "s3"), "s2": ("s1",), "s3": ("s1",)}
+    etcds = {"s1": {"etcd": LEADS}, "s2": {}, "s3": {}}
+    servers = [member(name, differs=differs[name] * (name in noticed_by), **etcds[name]) for name in differs]
+    assert [me.name for me, others in views(servers) if rules.why_diverged(me, others)] == ["s1"]
+
+
+def test_of_two_members_that_differ_the_leader_of_etcd_keeps_its_records():
+    servers = [member("s1", differs=("s2",)), member("s2", LEADS, differs=("s1",))]
+    assert [me.name for me, others in views(servers) if rules.why_diverged(me, others)] == ["s1"]
 
 
 @pytest.mark.parametrize(
@@ -96,8 +113,6 @@ def test_a_member_can_be_spared_only_if_the_rest_has_a_majority():
     working = [member("s1"), member("s2")]
     assert rules.can_spare("s3", THREE, working)
     assert not rules.can_spare("s2", THREE, working)
-    assert "lacks s3, and survives the loss of no more" in rules.risk(THREE, working)
-    assert rules.risk(THREE, [*working, member("s3")]) == ""
 
 
 def test_members_take_turns_and_the_leader_comes_last():
