@@ -73,6 +73,8 @@ class Membership(msgspec.Struct, frozen=True):
     """The RPC addresses of the other members, as last seen."""
     version: str = ""
     """The oldest version of etcd among the members, as last seen."""
+    proven: str = ""
+    """The version of etcd that has last worked with this member's data."""
     address: str = ""
     """This server's RPC address when it last ran. A copy of its disk looks there for the original."""
     newest: int = 0
@@ -116,6 +118,8 @@ class DataDirectory:
         self.etcd = path / "etcd"
         """etcd's working directory, with its socket, log and certificates."""
         self.etcd_data = self.etcd / "data"
+        self.kept_etcd = self.etcd / "bin" / "etcd"
+        """A copy of the program that has last worked here."""
         self.snapshots = path / "snapshots"
         self._membership = path / "cluster.json"
 

@@ -53,7 +53,7 @@ async def _ask_for_seat(here: Situation, host: rules.Standing) -> str | None:
     """Return why there is none yet, or None."""
     if host.stage is Stage.OUTSIDE:
         raise ReplicationError(rules.two_stores(host, here.me))
-    settings, program = here.settings, await here.etcd.program(Membership())
+    settings, program = here.settings, await here.etcd.program(Membership(version=host.version))
     await here.etcd.prepare()
     request = AskSeat(here.name, here.etcd.url, settings.advertise_rpc_addr, program.version, common_settings(settings))
     match await here.survey.ask(host.name, request):

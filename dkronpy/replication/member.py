@@ -220,7 +220,7 @@ class Seatholder:
         if not rules.can_spare(here.name, here.membership, here.members) or here.etcd.process.lacks_room():
             return None
         try:
-            await here.etcd.program(here.membership)
+            await here.etcd.rule_out_program(here.membership)
             await here.etcd.prepare()
         except ReplicationError as error:  # the program or the port is at fault, not the data
             here.etcd_down = f"can't start etcd: {error}"

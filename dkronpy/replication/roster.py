@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 from msgspec.structs import replace
 
 from dkronpy.replication import rules
+from dkronpy.replication.etcd import versions
 from dkronpy.replication.files import ReplicationError, Seat
 from dkronpy.replication.situation import HURRY, Situation
 from dkronpy.replication.survey import AskSeat, CheckSeat, Denied, NotYet, Reply, Seated, Unseated
@@ -37,11 +38,11 @@ class Roster:
         here = self._here
         seats = await here.etcd.client.seats(agreed=agreed)
         names, known = {seat.name for seat in seats}, here.membership.addresses | here.survey.addresses
-        versions = [member.etcd.version for member in here.members if member.etcd is not None]
+        seen = [member.etcd.version for member in here.members if member.etcd is not None]
         if rules.absent(here.membership, here.members):
-            versions.append(here.membership.version)
+            seen.append(here.membership.version)
         addresses = {name: address for name, address in known.items() if name in names}
-        version = min(versions, key=rules.minor, default=here.membership.version)
+        version = versions.oldest(seen) or here.membership.version
         here.record(replace(here.membership, seats=seats, addresses=addresses, version=version))
         return seats
 
@@ -56,7 +57,7 @@ class Roster:
         here, client = self._here, self._here.etcd.client
         async with self._changing:
             seats = await self._current()
-            if problem := rules.version_problem(request.version, here.membership.version):
+            if problem := versions.why_unfit(request.version, here.membership.version):
                 return Denied(problem)
             owners = {server.url: server.name for server in here.survey.others}
             for seat in seats:
@@ -84,7 +85,7 @@ class Roster:
         addresses.pop(request.name, None)
         key = here.directory.store_key
         return Seated(
-            replace(here.membership, seat=own, settled=False, seats=seats, addresses=addresses),
+            replace(here.membership, seat=own, settled=False, seats=seats, addresses=addresses, proven=""),
             key.read_text() if key.exists() else "",
         )
 

@@ -34,8 +34,8 @@ class Progress(msgspec.Struct, frozen=True):
 
 
 class Standing(msgspec.Struct, frozen=True):
-    """`cluster`, `generation`, `era`, `voters` and `newest` are those of its `Membership`. Servers of 0.3.0 lack the
-    fields after `problem`."""
+    """`cluster`, `generation`, `era`, `voters`, `newest` and `version` are those of its `Membership`. Servers of 0.3.0
+    lack the fields after `problem`."""
 
     name: str
     stage: Stage
@@ -64,6 +64,7 @@ class Standing(msgspec.Struct, frozen=True):
     """What else makes this server unhealthy, and not the whole cluster."""
     voters: tuple[str, ...] = ()
     newest: int = 0
+    version: str = ""
     leads: bool = False
     """Whether it schedules jobs."""
     gossip: tuple[str, int] | None = None
@@ -294,27 +295,9 @@ def needs_detour(me: Standing, others: Sequence[Standing], membership: Membershi
     return me.name in moved and len(moved) > 1
 
 
-# ---- etcd's versions and its space.
+# ---- etcd's space.
 
-OLDEST: Final = "3.4"
 _MOST_FREE: Final = 256 << 20
-
-
-def minor(version: str) -> tuple[int, int]:
-    """Return the first two numbers of a version."""
-    first, second = version.split(".")[:2]
-    return int(first), int(second)
-
-
-def version_problem(program: str, cluster: str) -> str | None:
-    """Return why an etcd of this version can't join a cluster whose oldest member has that one, or None."""
-    first, second = minor(cluster)
-    if minor(program) in ((first, second), (first, second + 1)):
-        return None
-    return (
-        f"this server has etcd {program}, but the cluster runs {cluster}, and etcd only moves up, by one minor version "
-        f"at a time: install etcd {first}.{second} or {first}.{second + 1}, or name it with --etcd"
-    )
 
 
 def crowded(etcd: EtcdState, quota: int) -> bool:

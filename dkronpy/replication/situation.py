@@ -111,6 +111,7 @@ class Situation:
             problem=self.problem,
             voters=tuple(membership.voters),
             newest=membership.newest,
+            version=membership.version,
             etcd_down=bool(self.etcd_down),
             progress=self._progress(),
             lag=time.monotonic() - self.caught_up if self.quorum else 0.0,

@@ -9,6 +9,8 @@ from collections import deque
 from collections.abc import Awaitable, Callable
 from typing import Final
 
+from msgspec.structs import replace
+
 from dkronpy.model.units import SECOND
 from dkronpy.replication import rules
 from dkronpy.replication.files import ReplicationError
@@ -48,7 +50,7 @@ class EtcdUpkeep:
             "compact etcd": self._compact,
             "defragment etcd": self._defragment,
             "end etcd's alarm": self._end_alarm,
-            "update etcd": self._restart,
+            "update etcd": self._update,
             "take a snapshot": self._take_snapshot,
         }
         async with asyncio.TaskGroup() as group:
@@ -102,14 +104,39 @@ class EtcdUpkeep:
             await self._here.etcd.client.end_space_alarms()
             log.warning("etcd has room again")
 
-    async def _restart(self, state: rules.EtcdState) -> None:
+    async def _update(self, state: rules.EtcdState) -> None:
         """Let a new version or new keys take effect."""
+        await self._keep_version()
+        if await self._restart_is_due():
+            await self._restart(state)
+
+    async def _keep_version(self) -> None:
+        """Remember that the running version works with this member's data, and keep its program."""
         here, etcd = self._here, self._here.etcd
-        if not etcd.outdated(await etcd.program(here.membership), self._proxy()):
-            return
+        version = etcd.process.version
+        if version != here.membership.proven:
+            await etcd.client.agreed_revision()  # it may follow a leader before it has applied its log
+            if etcd.process.version != version:
+                return
+            here.note(replace(here.membership, proven=version))
+        await etcd.keep_program()
+
+    async def _restart_is_due(self) -> bool:
+        """A new version waits for as long as a voter is absent: that version may be what has broken it."""
+        here, etcd = self._here, self._here.etcd
+        program, warning = await etcd.choose(here.membership)
+        here.warn("etcd's version", warning)
+        if rules.absent(here.membership, here.members):
+            return etcd.reconfigured(self._proxy())
+        return etcd.outdated(program, self._proxy())
+
+    async def _restart(self, state: rules.EtcdState) -> None:
+        here, etcd = self._here, self._here.etcd
         if state.leads:
             await asyncio.sleep(2 * TICK)
         async with here.turn():
+            if not await self._restart_is_due():  # the member before this one may not have come back
+                return
             log.info("restarting etcd, because its version, its keys or its options have changed")
             await self._roster.hand_over()
             await etcd.stop(at_once=True)  # it would wait for this server's watches

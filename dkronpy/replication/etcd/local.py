@@ -1,8 +1,9 @@
-"""This server's member of etcd: how it is started."""
+"""This server's member of etcd: which program it runs, and how it is started."""
 
 from __future__ import annotations
 
 import asyncio
+import logging
 import socket
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -15,14 +16,16 @@ from urllib.parse import urlsplit
 from dkronpy.config import Address, Profile, Settings
 from dkronpy.net.sockets import bound
 from dkronpy.replication.etcd import certificates
-from dkronpy.replication.etcd.process import EtcdProcess, EtcdProgram, find_program
+from dkronpy.replication.etcd.process import EtcdProcess, EtcdProgram, find_program, keep_program
+from dkronpy.replication.etcd.versions import RELEASES, minor, why_unfit
 from dkronpy.replication.files import SOCKET, DataDirectory, Membership, ReplicationError, Seat
-from dkronpy.replication.rules import minor, version_problem
 from dkronpy.rpc.channel import Keys
 from dkronpy.store.contract import Unavailable
 
 if TYPE_CHECKING:
     from dkronpy.replication.etcd.client import EtcdClient
+
+log = logging.getLogger(__name__)
 
 STARTING: Final = 120.0
 """Seconds in which an etcd without other members has to answer."""
@@ -52,6 +55,7 @@ class LocalEtcd:
         self.process = EtcdProcess(directory.etcd, on_end)
         self.url = f"https://{Address(settings.advertise_host, settings.etcd_port)}"
         """Where the other members reach this one."""
+        self._copied_version = ""
 
     @cached_property
     def client(self) -> EtcdClient:
@@ -59,12 +63,68 @@ class LocalEtcd:
 
         return EtcdClient(self._directory.etcd_address)
 
+    # ---- the program
+
     async def program(self, membership: Membership) -> EtcdProgram:
-        """Return the program, if it suits this cluster."""
-        program = await asyncio.to_thread(find_program, self._settings.etcd)
-        if membership.version and (problem := version_problem(program.version, membership.version)):
-            raise ReplicationError(problem)
+        """Return the program to run in this cluster."""
+        program, _ = await self.choose(membership)
         return program
+
+    async def choose(self, membership: Membership) -> tuple[EtcdProgram, str]:
+        """Return the installed program and "", or else the kept copy and a warning that says why.
+
+        A new version that crashes gives way to the copy. If that crashes too, the new one is tried again."""
+        try:
+            installed = await _fitting(self._settings.etcd, membership)
+        except ReplicationError as error:
+            if (kept := await self._kept(membership)) is None:
+                raise
+            return kept, f"{error}; until then, this server stays on etcd {kept.version}"
+        if installed.version == self._failed_version(membership):
+            kept = await self._kept(membership)
+            if kept is not None and kept.version != installed.version:
+                return kept, (
+                    f"etcd {installed.version} has crashed here, so this server stays on {kept.version}: look for the "
+                    f"cause in {self.process.log}, and install another version, or restart this server to try again"
+                )
+        return installed, ""
+
+    async def _kept(self, membership: Membership) -> EtcdProgram | None:
+        """Return the kept copy, if there is one that suits this cluster."""
+        try:
+            return await _fitting(str(self._directory.kept_etcd), membership)
+        except ReplicationError as error:
+            log.debug("the kept copy of etcd is of no use: %s", error)
+            return None
+
+    def _failed_version(self, membership: Membership) -> str:
+        """Return the version that has crashed last, unless it is the one that has worked with this data."""
+        crashed = self.process.crashed_version
+        return "" if crashed == _proven(membership) else crashed
+
+    async def rule_out_program(self, membership: Membership) -> None:
+        """Raise ReplicationError if the last crash may be the fault of the program, and not of the data."""
+        await self.program(membership)
+        if failed := self._failed_version(membership):
+            proven = _proven(membership)
+            raise ReplicationError(
+                f"version {failed} crashes with the data of {proven}: {self.process.why_ended()}; install etcd "
+                f"{proven} again, or unpack it from {RELEASES} and name it with --etcd"
+            )
+
+    async def keep_program(self) -> None:
+        """Keep a copy of the program that runs, for the day when the installed one does not suit. The store works
+        without a copy, so there is one attempt for each version."""
+        process = self.process
+        if process.executable is None or process.version == self._copied_version or process.lacks_room():
+            return
+        self._copied_version = process.version
+        try:
+            await asyncio.to_thread(keep_program, process.executable, self._directory.kept_etcd)
+        except (ReplicationError, OSError) as error:
+            log.warning("can't keep a copy of etcd to go back to if a new version fails: %s", error)
+
+    # ---- the start
 
     async def prepare(self) -> None:
         """Check that a new member can start here, and load the client while other tasks go on."""
@@ -90,11 +150,11 @@ class LocalEtcd:
         urls = [self.url, *(seat.url for seat in seats if seat.name == self._settings.node_name)]
         self._certificates.renew(self._keys(), [urlsplit(url).hostname or "" for url in urls], datetime.now(UTC))
 
-    def _options(self, program: EtcdProgram, proxy: str) -> dict[str, str]:
+    def _options(self, version: str, proxy: str) -> dict[str, str]:
         """Return the options for which a running member has to restart."""
         settings = self._settings
         heartbeat, election = _TIMING[settings.profile]
-        experimental = "EXPERIMENTAL_" if minor(program.version) < (3, 6) else ""
+        experimental = "EXPERIMENTAL_" if minor(version) < (3, 6) else ""
         return _COMMON | {
             "ETCD_NAME": settings.node_name,
             "ETCD_DATA_DIR": self._directory.etcd_data.name,
@@ -108,13 +168,16 @@ class LocalEtcd:
             "ETCD_ELECTION_TIMEOUT": str(election),
             "ETCD_QUOTA_BACKEND_BYTES": str(settings.etcd_quota),
             "HTTPS_PROXY": proxy,
-            "DKRON_ETCD_VERSION": program.version,
             "DKRON_ETCD_TRUSTS": certificates.fingerprint(self._keys()),
         }
 
     def outdated(self, program: EtcdProgram, proxy: str) -> bool:
         """Whether the process runs another version, or with other options or keys."""
-        return not self._options(program, proxy).items() <= self.process.options.items()
+        return program.version != self.process.version or self.reconfigured(proxy)
+
+    def reconfigured(self, proxy: str) -> bool:
+        """Whether the process runs with other options or keys."""
+        return not self._options(self.process.version, proxy).items() <= self.process.options.items()
 
     async def start(self, program: EtcdProgram, membership: Membership, *, proxy: str = "", new: bool = False) -> None:
         """Start a member of the cluster; with `new`, its first. Without data it needs `seats` as they are now."""
@@ -130,7 +193,7 @@ class LocalEtcd:
             "ETCD_INITIAL_CLUSTER_STATE": "new" if new else "existing",
             "ETCD_INITIAL_CLUSTER_TOKEN": membership.era,
         }
-        self.process.start(program, self._options(program, proxy) | at_start)
+        self.process.start(program, self._options(program.version, proxy) | at_start)
 
     async def leading(self) -> None:
         """Wait until a member without others has elected itself."""
@@ -148,3 +211,19 @@ class LocalEtcd:
         if "client" in vars(self):
             await self.client.close()
         await (self.process.stop(0) if at_once else self.process.stop())
+
+
+def _proven(membership: Membership) -> str:
+    """Return the version that has last worked with this member's data. If that is unknown, the cluster's counts."""
+    return membership.proven or membership.version
+
+
+async def _fitting(name: str, membership: Membership) -> EtcdProgram:
+    """Return the program with this name or path, if it suits the cluster. Raises ReplicationError.
+
+    A member that has moved up already may stay there, even if an older one has joined since."""
+    program = await asyncio.to_thread(find_program, name)
+    stays = program.version == membership.proven and minor(program.version) >= minor(membership.version)
+    if not stays and (problem := why_unfit(program.version, membership.version)):
+        raise ReplicationError(problem)
+    return program

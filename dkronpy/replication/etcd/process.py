@@ -17,8 +17,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from dkronpy.replication.etcd.versions import OLDEST, RELEASES, minor
 from dkronpy.replication.files import ReplicationError
-from dkronpy.replication.rules import OLDEST, minor
+from dkronpy.runner.spool import sync_directory
 from dkronpy.runner.watch import ProcessWatch
 
 STOPPING: Final = 3.0
@@ -31,8 +32,11 @@ REMOVED: Final = "permanently removed"
 """What etcd says when it ends because its seat is gone."""
 _MARK: Final = "DKRON_OWN_ETCD"
 """A variable that only these processes have."""
+_VERSION: Final = "DKRON_ETCD_VERSION"
+"""The variable that tells the next agent which version it adopts."""
 _INSTALL: Final = (
-    f"install etcd {OLDEST} or newer (apt install etcd-server, dnf install etcd, apk add etcd), or name it with --etcd"
+    f"install etcd {OLDEST} or newer; on Debian 12, Ubuntu 24.04 and later with apt install etcd-server, and elsewhere "
+    f"by unpacking it from {RELEASES} and naming it with --etcd"
 )
 
 # ---- The program.
@@ -57,6 +61,28 @@ def find_program(name: str) -> EtcdProgram:
     if minor(version) < minor(OLDEST):
         raise ReplicationError(f"{path} is version {version}: {_INSTALL}")
     return EtcdProgram(os.path.abspath(path), version)
+
+
+def keep_program(path: str, copy: Path) -> None:
+    """Copy a program, unless the copy has its version already. Raises ReplicationError and OSError."""
+    version = find_program(path).version
+    with suppress(ReplicationError):  # there is no copy that works
+        if find_program(str(copy)).version == version:
+            return
+    copy.parent.mkdir(mode=0o700, exist_ok=True)
+    draft = copy.with_suffix(".new")
+    try:
+        with open(path, "rb") as source, draft.open("wb") as target:
+            shutil.copyfileobj(source, target)
+            target.flush()
+            os.fsync(target.fileno())
+        draft.chmod(0o700)
+        if not os.access(draft, os.X_OK):
+            raise ReplicationError(f"the file system of {copy.parent} is mounted with noexec")
+        draft.rename(copy)
+    finally:
+        draft.unlink(missing_ok=True)
+    sync_directory(copy.parent)
 
 
 @functools.lru_cache(maxsize=4)
@@ -87,7 +113,7 @@ class EtcdProcess:
     def __init__(self, directory: Path, on_end: Callable[[], None]) -> None:
         self._directory = directory
         self._on_end = on_end
-        self._log = directory / "etcd.log"
+        self.log = directory / "etcd.log"
         self._watch: ProcessWatch | None = None
         self._ended = asyncio.Event()
         self._ended.set()
@@ -95,10 +121,22 @@ class EtcdProcess:
         """Whether the process should be running."""
         self.options: Mapping[str, str] = {}
         """The environment of the process."""
+        self.crashed_version = ""
+        """The version of the last process that has ended by itself."""
 
     @property
     def running(self) -> bool:
         return self._watch is not None
+
+    @property
+    def version(self) -> str:
+        """The version of the process, or of the last one."""
+        return self.options.get(_VERSION, "")
+
+    @property
+    def executable(self) -> str | None:
+        """A path of the program that runs. It stays valid when the installed file is replaced."""
+        return None if self._watch is None else f"/proc/{self._watch.pid}/exe"
 
     def has_crashed(self) -> bool:
         """Whether the process has ended by itself. Says so only once."""
@@ -120,8 +158,8 @@ class EtcdProcess:
 
     def start(self, program: EtcdProgram, options: Mapping[str, str]) -> None:
         """Raises OSError."""
-        environment = {**_inherited(), **options, _MARK: "1"}
-        with open(os.open(self._log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600), "ab") as output:
+        environment = {**_inherited(), **options, _MARK: "1", _VERSION: program.version}
+        with open(os.open(self.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600), "ab") as output:
             process = subprocess.Popen(
                 [program.path],
                 cwd=self._directory,
@@ -146,6 +184,8 @@ class EtcdProcess:
             os.waitpid(watch.pid, os.WNOHANG)
         watch.close()
         self._watch = None
+        if self._wanted:
+            self.crashed_version = self.version
         self._ended.set()
         self._on_end()
 
@@ -168,9 +208,9 @@ class EtcdProcess:
 
     def trim_log(self) -> None:
         """Start a long log anew, and keep the old one. Raises OSError."""
-        if self._log.exists() and self._log.stat().st_size > LOG_BYTES:
-            shutil.copy(self._log, self._log.with_suffix(".log.1"))
-            os.truncate(self._log, 0)
+        if self.log.exists() and self.log.stat().st_size > LOG_BYTES:
+            shutil.copy(self.log, self.log.with_suffix(".log.1"))
+            os.truncate(self.log, 0)
 
     def lacks_room(self) -> bool:
         """Whether the disk is too full for etcd to start. Raises OSError."""
@@ -180,11 +220,11 @@ class EtcdProcess:
         """Return what the disk or the end of the log says. Raises OSError."""
         if self.lacks_room():
             return f"the disk of {self._directory} is full: free some space"
-        with self._log.open("rb") as file:
+        with self.log.open("rb") as file:
             file.seek(max(file.seek(0, os.SEEK_END) - 20_000, 0))
             lines = file.read().decode(errors="replace").splitlines()
         said = [text for line in lines if (text := _complaint(line))]
-        return f"{said[-1]} (see {self._log})" if said else f"see {self._log}"
+        return f"{said[-1]} (see {self.log})" if said else f"see {self.log}"
 
 
 def _complaint(line: str) -> str:

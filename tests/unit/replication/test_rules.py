@@ -133,14 +133,6 @@ def test_only_two_members_that_have_both_moved_need_a_detour():
 
 
 @pytest.mark.parametrize(
-    ("program", "fits"), [("3.4.30", False), ("3.5.0", True), ("3.6.0-rc.1", True), ("3.7.0", False), ("4.0.0", False)]
-)
-def test_etcd_moves_up_by_one_minor_version(program, fits):
-    problem = rules.version_problem(program, "3.5.21")
-    assert problem is None if fits else "install etcd 3.5 or 3.6" in problem
-
-
-@pytest.mark.parametrize(
     ("size", "in_use", "full", "due"),
     [(200, 1, False, False), (600, 100, False, True), (2000, 1500, False, False), (3500, 3000, False, True),
      (4096, 4096, True, True), (10, 10, True, False)],

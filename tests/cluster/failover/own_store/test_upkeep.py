@@ -53,9 +53,9 @@ def test_a_full_store_gets_room_again(make_cluster: Callable[..., Cluster]) -> N
     assert_soon(lambda: all(len([*s.executions("job=loud")]) == runs for s in cluster.servers), 60, "all have all runs")
 
 
-def install(program: Path, version: str) -> None:
-    """Install an etcd that claims this version."""
-    script = f'[ "$1" != --version ] || exec echo "etcd Version: {version}"\nexec {shutil.which("etcd")}\n'
+def install(program: Path, version: str, command: str = "etcd") -> None:
+    """Install an etcd that claims this version, and runs this command."""
+    script = f'[ "$1" != --version ] || exec echo "etcd Version: {version}"\nexec {shutil.which(command)}\n'
     (new := program.with_suffix(".new")).write_text(f"#!/bin/sh\n{script}")
     new.chmod(0o755)
     new.rename(program)
