@@ -20,6 +20,7 @@ from dkronpy.model.member import Member
 from dkronpy.model.retention import NO_LIMIT
 from dkronpy.model.units import format_duration, format_size
 from dkronpy.net.sockets import ALL_IPV4, EVERYWHERE, bound
+from dkronpy.replication.etcd.versions import INSTALL
 
 
 class CommandLineShape(msgspec.Struct, frozen=True):
@@ -98,7 +99,7 @@ def join_command(settings: Settings, nodes: Sequence[Member], key: str, *, agent
         arguments += _elsewhere(settings, agent=agent)
         notes += [*shared.machine_notes(), *_advice(settings, agent=agent)]
     if not agent and settings.backend is Backend.EMBEDDED:
-        notes.append("Every server, this one too, needs the program etcd. On Debian: apt install etcd-server")
+        notes.append(f"Every server, this one too, needs the program etcd: {INSTALL}")
     if tags := shlex.join(_Changed(settings, ["tags"]).arguments):
         notes.append(f"Jobs that ask for the tags of {settings.node_name} only run there too if you add: {tags}")
     command = CommandLineShape({KEYS["encrypt"].variable: key} if key else {}, arguments + shared.arguments)

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from dkronpy.replication.etcd.versions import OLDEST, RELEASES, minor
+from dkronpy.replication.etcd.versions import INSTALL, OLDEST, minor
 from dkronpy.replication.files import ReplicationError
 from dkronpy.runner.spool import sync_directory
 from dkronpy.runner.watch import ProcessWatch
@@ -34,10 +34,6 @@ _MARK: Final = "DKRON_OWN_ETCD"
 """A variable that only these processes have."""
 _VERSION: Final = "DKRON_ETCD_VERSION"
 """The variable that tells the next agent which version it adopts."""
-_INSTALL: Final = (
-    f"install etcd {OLDEST} or newer; on Debian 12, Ubuntu 24.04 and later with apt install etcd-server, and elsewhere "
-    f"by unpacking it from {RELEASES} and naming it with --etcd"
-)
 
 # ---- The program.
 
@@ -52,14 +48,14 @@ def find_program(name: str) -> EtcdProgram:
     """Return the program with this name or path. Runs it if it has changed. Raises ReplicationError."""
     path = shutil.which(name)
     if path is None:
-        raise ReplicationError(f"several servers need the program {name}, which is missing: {_INSTALL}")
+        raise ReplicationError(f"several servers need the program {name}, which is missing: {INSTALL}")
     try:
         status = os.stat(path)
         version = _version(path, status.st_ino, status.st_mtime_ns)
     except (OSError, ValueError) as error:
-        raise ReplicationError(f"{path} does not work ({error}): {_INSTALL}") from error
+        raise ReplicationError(f"{path} does not work ({error}): {INSTALL}") from error
     if minor(version) < minor(OLDEST):
-        raise ReplicationError(f"{path} is version {version}: {_INSTALL}")
+        raise ReplicationError(f"{path} is version {version}: {INSTALL}")
     return EtcdProgram(os.path.abspath(path), version)
 
 

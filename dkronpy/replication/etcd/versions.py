@@ -9,6 +9,11 @@ from typing import Final
 OLDEST: Final = "3.4"
 RELEASES: Final = "https://github.com/etcd-io/etcd/releases"
 """Where etcd's makers publish every version, as a program that runs on any Linux."""
+INSTALL: Final = (
+    f"install etcd {OLDEST} or newer; on Debian 12, Ubuntu 24.04 and later with apt install etcd-server, and elsewhere "
+    f"by unpacking it from {RELEASES} and naming it with --etcd"
+)
+"""The advice for a machine without an etcd that will do."""
 
 _FIRST_SOUND: Final = {
     (3, 5): "3.5.4",  # earlier ones can lose committed writes when they are killed
