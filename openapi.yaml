@@ -6738,9 +6738,9 @@ components:
     KeyReport:
       type: object
       description: The result of an operation on the keys of all nodes.
-      required: [complete, members, answered, errors, keys, primary]
+      required: [complete, members, answered, errors, keys, primary, unreached]
       properties:
-        complete: {type: boolean, description: Whether every node has done it.}
+        complete: {type: boolean, description: Whether every node that is alive has done it.}
         members: {type: integer, description: The nodes that are alive.}
         answered: {type: integer}
         errors:
@@ -6755,6 +6755,10 @@ components:
           type: object
           additionalProperties: {type: integer}
           description: 'When listing: how many nodes encrypt with each key.'
+        unreached:
+          type: array
+          items: {type: string}
+          description: The nodes that have not answered, also those that are down. Their keys are as they were.
     Leaver:
       type: object
       description: What has ended of a person, and what they may still have.

@@ -261,7 +261,7 @@ class KeyReportShape(msgspec.Struct, frozen=True):
     """The result of an operation on the keys of all nodes."""
 
     complete: bool
-    """Whether every node has done it."""
+    """Whether every node that is alive has done it."""
     members: int
     """The nodes that are alive."""
     answered: int
@@ -271,6 +271,8 @@ class KeyReportShape(msgspec.Struct, frozen=True):
     """When listing: how many nodes have each key, in base64."""
     primary: dict[str, int]
     """When listing: how many nodes encrypt with each key."""
+    unreached: list[str]
+    """The nodes that have not answered, also those that are down. Their keys are as they were."""
 
 
 class KeyringRoutes:
@@ -291,7 +293,7 @@ class KeyringRoutes:
     async def all(self, request: web.Request) -> web.Response:
         keyring = self._keyring()
         self._note(request, Action.READ)
-        return answer(request, _key_report(await keyring.list_keys()))
+        return answer(request, self._shape(await keyring.list_keys()))
 
     @needs(Need.ADMIN)
     async def install(self, request: web.Request) -> web.Response:
@@ -325,14 +327,19 @@ class KeyringRoutes:
         if not key:
             raise invalid(("key", "must be a key in base64, as dkron keygen prints it"))
         self._note(request, action)
-        return answer(request, _key_report(await change(key)))
+        return answer(request, self._shape(await change(key)))
 
     def _note(self, request: web.Request, action: Action) -> None:
         self._auditor.note(by(request), action, ObjectKind.KEYRING)
 
-
-def _key_report(report: KeyReport) -> KeyReportShape:
-    return KeyReportShape(report.complete, report.members, report.answered, report.errors, report.keys, report.primary)
+    def _shape(self, report: KeyReport) -> KeyReportShape:
+        """Gossip may have forgotten a server that is down, but the store still expects it back."""
+        membership, _ = self._cluster.store_members()
+        down = {*membership.voters} - {member.name for member in self._cluster.members() if member.alive}
+        unreached = sorted({*report.unreached, *down})
+        return KeyReportShape(
+            report.complete, report.members, report.answered, report.errors, report.keys, report.primary, unreached
+        )
 
 
 # ---- /v1/settings: settings that apply to the whole cluster.

@@ -17,6 +17,14 @@ if TYPE_CHECKING:
     from dkronpy.client import KeyReport
 
 _DONE: Final = {"install": "installed on", "use": "in use on", "remove": "removed from"}
+_WAY_BACK: Final = "locked out until you start it with the new key in --encrypt"
+_IF_UNREACHED: Final = {
+    "list": f"After 'keyring remove', a node that does not use the new key is {_WAY_BACK}.",
+    "install": "Repeat this command when all nodes run. After 'keyring use' and 'remove', a node that lacks the key is "
+    f"{_WAY_BACK}.",
+    "use": f"Repeat this command when all nodes run. After 'keyring remove', a node that has missed it is {_WAY_BACK}.",
+    "remove": f"A node that has also missed 'keyring use' is now {_WAY_BACK}.",
+}
 
 
 def add_commands(commands: Subcommands) -> None:
@@ -29,14 +37,15 @@ def add_commands(commands: Subcommands) -> None:
             "Nodes can then decrypt with it, and keep encrypting with the one in use.",
         ),
         ("use", "make all nodes encrypt with a key", "It must be installed on all nodes."),
-        ("remove", "remove a key from all nodes", "It must not be in use."),
+        ("remove", "remove a key from all nodes", "It must not be in use. A node that still uses it is locked out."),
     ):
         command = add_command(
             group,
             operation,
             change_keys,
             about,
-            more=f"{more}\nExits with 1 if any node failed; repeating the command is safe.",
+            more=f"{more}\nExits with 1 if a running node failed; repeating the command is safe. "
+            "It names the nodes that are down.",
             examples=[f"dkron keyring {operation} - < new.key"],
         )
         command.set_defaults(operation=operation)
@@ -59,7 +68,8 @@ def list_keys(context: Context, _arguments: Namespace) -> Exit:
     )
     context.output.rows(keys, listing, "No keys.")
     if not report["complete"]:
-        raise CommandError("some nodes did not report their keys", notes=_notes(report))
+        raise CommandError("some nodes did not report their keys", notes=_notes(report, "list"))
+    _warn_of_unreached(context, report, "list")
     return Exit.OK
 
 
@@ -69,12 +79,24 @@ def change_keys(context: Context, arguments: Namespace) -> Exit:
     report = context.client.change_keys(operation, key)
     if not report["complete"]:
         raise CommandError(
-            f"the key is {_DONE[operation]} only some nodes; run the command again", notes=_notes(report)
+            f"the key is {_DONE[operation]} only some nodes; run the command again", notes=_notes(report, operation)
         )
     context.output.done(report, f"The key is {_DONE[operation]} {report['members']} nodes.")
+    _warn_of_unreached(context, report, operation)
     return Exit.OK
 
 
-def _notes(report: KeyReport) -> tuple[str, ...]:
+def _notes(report: KeyReport, operation: str) -> tuple[str, ...]:
     errors = (f"{node}: {message}" for node, message in report["errors"].items())
-    return (f"{report['answered']} of {report['members']} nodes answered", *errors)
+    return (f"{report['answered']} of {report['members']} nodes answered", *errors, *_unreached(report, operation))
+
+
+def _warn_of_unreached(context: Context, report: KeyReport, operation: str) -> None:
+    for line in _unreached(report, operation):
+        context.note(line)
+
+
+def _unreached(report: KeyReport, operation: str) -> tuple[str, ...]:
+    """Name the nodes that have not answered, and say what follows for them. Servers of 0.3.0 don't name them."""
+    names = report.get("unreached")
+    return (f"Not reached: {', '.join(names)}.", _IF_UNREACHED[operation]) if names else ()

@@ -774,7 +774,7 @@ class KeyReport(TypedDict):
     """The result of an operation on the keys of all nodes."""
 
     complete: bool
-    """Whether every node has done it."""
+    """Whether every node that is alive has done it."""
     members: int
     """The nodes that are alive."""
     answered: int
@@ -784,6 +784,8 @@ class KeyReport(TypedDict):
     """When listing: how many nodes have each key, in base64."""
     primary: dict[str, int]
     """When listing: how many nodes encrypt with each key."""
+    unreached: list[str]
+    """The nodes that have not answered, also those that are down. Their keys are as they were."""
 
 
 class Leaver(TypedDict):

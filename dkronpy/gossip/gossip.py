@@ -79,10 +79,12 @@ class KeyReport:
     """Error messages by member."""
     keys: dict[str, int] = field(default_factory=dict[str, int])
     primary: dict[str, int] = field(default_factory=dict[str, int])
+    unreached: list[str] = field(default_factory=list[str])
+    """The members that have not answered, also those that have failed."""
 
     @property
     def complete(self) -> bool:
-        """Whether the operation succeeded on every member."""
+        """Whether the operation succeeded on every member that is alive."""
         return self.answered == self.members and not self.errors
 
 
@@ -334,6 +336,8 @@ class Gossip:
                 report.keys[held] = report.keys.get(held, 0) + 1
             if answer.primary_key:
                 report.primary[answer.primary_key] = report.primary.get(answer.primary_key, 0) + 1
+        expected = {member.name for member in self.members() if member.alive or member.status is MemberStatus.FAILED}
+        report.unreached = sorted(expected - result.answers.keys())
         return report
 
     # ---- background tasks

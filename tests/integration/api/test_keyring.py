@@ -10,6 +10,7 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.config import Scope, Token
 from dkronpy.gossip.gossip import KeyReport
+from dkronpy.replication.files import Membership, Seat, Stage
 from tests.integration.api.conftest import problem
 from tests.support.api_node import ApiNode, FakeKeyring
 
@@ -21,7 +22,7 @@ TOKENS = (
 
 
 async def test_list_keys(node: ApiNode, api: TestClient) -> None:
-    node.cluster.keys = FakeKeyring(KeyReport(3, 2, {"n2": "broken"}, {KEY: 1}, {KEY: 1}))
+    node.cluster.keys = FakeKeyring(KeyReport(3, 2, {"n2": "broken"}, {KEY: 1}, {KEY: 1}, ["n3"]))
     async with api.get("/v1/keyring") as response:
         assert await response.json() == {
             "complete": False,
@@ -30,7 +31,17 @@ async def test_list_keys(node: ApiNode, api: TestClient) -> None:
             "errors": {"n2": "broken"},
             "keys": {KEY: 1},
             "primary": {KEY: 1},
+            "unreached": ["n3"],
         }
+
+
+async def test_a_server_that_only_the_store_remembers_is_unreached(node: ApiNode, api: TestClient) -> None:
+    node.cluster.keys = FakeKeyring(KeyReport(1, 1, unreached=["failed"]))
+    seats = (Seat(1, node.cluster.name, "https://a:7868"), Seat(2, "down", "https://b:7868"))
+    node.cluster.membership = Membership(Stage.MEMBER, seats=seats)
+    async with api.post("/v1/keyring/remove", json={"key": KEY}) as response:
+        report = await response.json()
+    assert (report["complete"], report["unreached"]) == (True, ["down", "failed"])
 
 
 @pytest.mark.parametrize("operation", ["install", "use", "remove"])

@@ -799,6 +799,20 @@ def test_keyring(dkron: Dkron, server: FakeServer, monkeypatch: pytest.MonkeyPat
     assert seen == [("/v1/keyring/install", "bmV3"), ("/v1/keyring/use", "bmV3"), ("/v1/keyring/remove", "a2V5")]
 
 
+@pytest.mark.parametrize("complete", [True, False])
+@pytest.mark.parametrize("operation", ["list", "install", "use", "remove"])
+def test_keyring_names_the_nodes_that_it_did_not_reach(
+    dkron: Dkron, server: FakeServer, operation: str, complete: bool
+) -> None:
+    report = key_report(complete=complete, unreached=["n3", "n4"])
+    server.on("GET", "/v1/keyring", report)
+    server.on("POST", f"/v1/keyring/{operation}", report)
+    result = dkron("keyring", operation, *([] if operation == "list" else ["bmV3"]))
+    assert result.code == (0 if complete else 1)
+    assert "Not reached: n3, n4." in result.err
+    assert "locked out until you start it with the new key in --encrypt" in result.err
+
+
 def test_a_key_missing_on_some_nodes_is_1(dkron: Dkron, server: FakeServer) -> None:
     report = key_report(complete=False, answered=1, errors={"n2": "the key is not in the keyring"})
     server.on("POST", "/v1/keyring/use", report)
