@@ -6738,7 +6738,7 @@ components:
     KeyReport:
       type: object
       description: The result of an operation on the keys of all nodes.
-      required: [complete, members, answered, errors, keys, primary, unreached]
+      required: [complete, members, answered, errors, keys, primary, unreached, still_accepting]
       properties:
         complete: {type: boolean, description: Whether every node that is alive has done it.}
         members: {type: integer, description: The nodes that are alive.}
@@ -6759,6 +6759,10 @@ components:
           type: array
           items: {type: string}
           description: The nodes that have not answered, also those that are down. Their keys are as they were.
+        still_accepting:
+          type: array
+          items: {type: string}
+          description: 'When removing: the servers whose etcd has yet to restart, and accepts the key until then.'
     Leaver:
       type: object
       description: What has ended of a person, and what they may still have.

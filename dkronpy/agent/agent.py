@@ -207,6 +207,9 @@ class Agent:
     def keyring(self) -> Keyring | None:
         return None if self.settings.encrypt is None else self._gossip
 
+    async def await_lockout(self) -> Sequence[str]:
+        return [] if self._replication is None else await self._replication.await_lockout()
+
     def _members_changed(self) -> None:
         self._changed.set()
         if self._replication is not None:

@@ -273,6 +273,8 @@ class KeyReportShape(msgspec.Struct, frozen=True):
     """When listing: how many nodes encrypt with each key."""
     unreached: list[str]
     """The nodes that have not answered, also those that are down. Their keys are as they were."""
+    still_accepting: list[str]
+    """When removing: the servers whose etcd has yet to restart, and accepts the key until then."""
 
 
 class KeyringRoutes:
@@ -297,18 +299,19 @@ class KeyringRoutes:
 
     @needs(Need.ADMIN)
     async def install(self, request: web.Request) -> web.Response:
-        return await self._change(request, self._keyring().install_key, Action.CREATED)
+        return answer(request, self._shape(await self._change(request, self._keyring().install_key, Action.CREATED)))
 
     @needs(Need.ADMIN)
     async def use(self, request: web.Request) -> web.Response:
-        return await self._change(request, self._keyring().use_key, Action.USED)
+        return answer(request, self._shape(await self._change(request, self._keyring().use_key, Action.USED)))
 
     @needs(Need.ADMIN)
     async def remove(self, request: web.Request) -> web.Response:
         """The store may still have secrets that only this key opens."""
         keyring = self._keyring()
         await self._catalog.seal_again()
-        return await self._change(request, keyring.remove_key, Action.DELETED)
+        report = await self._change(request, keyring.remove_key, Action.DELETED)
+        return answer(request, self._shape(report, await self._cluster.await_lockout()))
 
     def _keyring(self) -> Keyring:
         keyring = self._cluster.keyring()
@@ -318,7 +321,7 @@ class KeyringRoutes:
 
     async def _change(
         self, request: web.Request, change: Callable[[bytes], Awaitable[KeyReport]], action: Action
-    ) -> web.Response:
+    ) -> KeyReport:
         text = (await json_object(request)).get("key")
         try:
             key = parse_key(text) if isinstance(text, str) else b""
@@ -327,18 +330,25 @@ class KeyringRoutes:
         if not key:
             raise invalid(("key", "must be a key in base64, as dkron keygen prints it"))
         self._note(request, action)
-        return answer(request, self._shape(await change(key)))
+        return await change(key)
 
     def _note(self, request: web.Request, action: Action) -> None:
         self._auditor.note(by(request), action, ObjectKind.KEYRING)
 
-    def _shape(self, report: KeyReport) -> KeyReportShape:
+    def _shape(self, report: KeyReport, still_accepting: Sequence[str] = ()) -> KeyReportShape:
         """Gossip may have forgotten a server that is down, but the store still expects it back."""
         membership, _ = self._cluster.store_members()
         down = {*membership.voters} - {member.name for member in self._cluster.members() if member.alive}
         unreached = sorted({*report.unreached, *down})
         return KeyReportShape(
-            report.complete, report.members, report.answered, report.errors, report.keys, report.primary, unreached
+            report.complete,
+            report.members,
+            report.answered,
+            report.errors,
+            report.keys,
+            report.primary,
+            unreached,
+            [*still_accepting],
         )
 
 

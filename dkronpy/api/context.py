@@ -78,6 +78,10 @@ class Cluster(Protocol):
         """Return the cluster's keys; None if gossip is not encrypted."""
         ...
 
+    async def await_lockout(self) -> Sequence[str]:
+        """Wait until the servers' own etcd rejects the keys that were removed. Return the servers that are late."""
+        ...
+
     def stopping(self) -> bool:
         """Whether this node has been asked to stop."""
         ...

@@ -83,6 +83,11 @@ def change_keys(context: Context, arguments: Namespace) -> Exit:
         )
     context.output.done(report, f"The key is {_DONE[operation]} {report['members']} nodes.")
     _warn_of_unreached(context, report, operation)
+    if late := report.get("still_accepting"):
+        context.note(
+            f"The etcd of {', '.join(late)} accepts the key until it has restarted. Repeat this command to check; if "
+            "this lasts, see the warnings in 'dkron cluster status'."
+        )
     return Exit.OK
 
 

@@ -786,6 +786,8 @@ class KeyReport(TypedDict):
     """When listing: how many nodes encrypt with each key."""
     unreached: list[str]
     """The nodes that have not answered, also those that are down. Their keys are as they were."""
+    still_accepting: list[str]
+    """When removing: the servers whose etcd has yet to restart, and accepts the key until then."""
 
 
 class Leaver(TypedDict):

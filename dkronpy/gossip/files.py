@@ -34,6 +34,8 @@ class _Keys(msgspec.Struct, frozen=True):
     """In base64, the primary key first."""
     configured: str
     """The SHA-256 of the key that was configured when the file was written."""
+    removed: list[str] = msgspec.field(default_factory=list[str])
+    """See `Keyring.removed`."""
 
 
 class GossipFiles:
@@ -69,8 +71,12 @@ class GossipFiles:
             if found.configured != _fingerprint(configured):
                 keys.insert(0, configured)
             elif configured not in keys:
-                log.warning("the configured key was removed from the keyring: configure the key that is in use")
-            return Keyring(dict.fromkeys(keys))
+                log.warning(
+                    "the configured key was removed from the keyring: configure the key that is in use; if the other "
+                    "nodes use the configured one again, delete %s and restart this node",
+                    self._directory / _KEYRING,
+                )
+            return Keyring(dict.fromkeys(keys), found.removed)
         except FileNotFoundError:
             return Keyring([configured])
         except (OSError, ValueError, msgspec.DecodeError) as error:
@@ -82,7 +88,8 @@ class GossipFiles:
     def save_keyring(self, keyring: Keyring, configured: bytes) -> None:
         """Raises OSError."""
         keys = [base64.b64encode(key).decode() for key in keyring.keys]
-        self._write(_KEYRING, msgspec.json.encode(_Keys(keys, _fingerprint(configured))), durable=True)
+        saved = _Keys(keys, _fingerprint(configured), keyring.removed)
+        self._write(_KEYRING, msgspec.json.encode(saved), durable=True)
 
     def _write(self, name: str, data: bytes, *, durable: bool) -> None:
         """Replace a file atomically. Only this user can read it."""

@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from dkronpy.gossip.codec.framing import Keyring
+from dkronpy.gossip.codec.framing import Keyring, key_digest
 from dkronpy.gossip.codec.messages import Address
 from dkronpy.gossip.codec.msgpack import CodecError
 from dkronpy.gossip.codec.serf_messages import KeyRequest, KeyResponse, decode_as, encode_serf
@@ -46,6 +46,8 @@ log = logging.getLogger(__name__)
 
 _SAVE_INTERVAL: Final = 1.0
 """Seconds between two writes of the members file."""
+_ATTEMPTS: Final = 3
+"""How often a server is asked for the removed keys. Datagrams get lost, and servers of 0.3.0 never answer."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -120,6 +122,8 @@ class Gossip:
         self._changed = asyncio.Event()
         self._unsaved = asyncio.Event()
         self._keys_changed = asyncio.Event()
+        self._met = asyncio.Event()
+        """Set when other servers may have come into view."""
         self._left = asyncio.Event()
         self._leaving = False
         self._lost: asyncio.Future[None] | None = None
@@ -171,6 +175,8 @@ class Gossip:
             needed(tasks, self._report(), "report changed members")
             needed(tasks, self._save_members(), "save the members")
             needed(tasks, self._save_keys(), "save the keyring")
+            if self._keyring is not None:
+                needed(tasks, self._catch_up_on_removals(self._keyring), "catch up on removed keys")
             tasks.create_task(self._rejoin(), name="rejoin")
             await self._lost
 
@@ -347,6 +353,7 @@ class Gossip:
             await self._changed.wait()
             self._changed.clear()
             self._unsaved.set()
+            self._met.set()
             self._on_change()
 
     async def _save_members(self) -> None:
@@ -376,6 +383,32 @@ class Gossip:
             self._keys_changed.clear()
             if self._keyring is not None and self._settings.key is not None:
                 await self._write(partial(self._files.save_keyring, self._keyring, self._settings.key))
+
+    async def _catch_up_on_removals(self, keyring: Keyring) -> None:
+        """Ask each server that comes into view which keys were removed. A node that was away meanwhile would otherwise
+        let in whoever has such a key."""
+        known = set[str]()
+        while True:
+            await self._met.wait()
+            self._met.clear()
+            servers = {m.name for m in self.members() if m.alive and m.is_server and m.name != self._settings.name}
+            unasked, known = servers - known, servers
+            for _ in range(_ATTEMPTS):
+                if unasked and len(keyring.keys) > 1:
+                    unasked -= await self._drop_removed_keys(keyring, unasked)
+
+    async def _drop_removed_keys(self, keyring: Keyring, servers: set[str]) -> set[str]:
+        """Remove the keys that any server has removed. Wait for the answers of `servers`, and return who answered."""
+        result = await self.query(
+            InternalName.REMOVED_KEYS, tags={"server": "^true$"}, enough=lambda result: result.answers.keys() >= servers
+        )
+        for server, answer in result.answers.items():
+            for key in keyring.keys[1:]:
+                if key_digest(key).encode() in answer.split():
+                    log.info("removed a key that %s had removed while this node was away", server)
+                    keyring.remove(key)
+                    self._keys_changed.set()
+        return set(result.answers)
 
     async def _write(self, save: Callable[[], None]) -> bool:
         """Return whether it was saved."""

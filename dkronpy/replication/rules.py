@@ -78,6 +78,8 @@ class Standing(msgspec.Struct, frozen=True):
     """Seconds since its etcd was last known to have everything that the majority has."""
     differs: tuple[str, ...] = ()
     """The members that have other records than this one at the same revision."""
+    trusts_removed_key: bool = False
+    """Whether its etcd still lets in members that only have a removed key."""
 
     @property
     def quorum(self) -> bool:

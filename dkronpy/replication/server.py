@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass
 from typing import Final
 
@@ -31,7 +31,7 @@ from dkronpy.replication.joining import find_seat, objection
 from dkronpy.replication.member import Seatholder
 from dkronpy.replication.roster import Roster
 from dkronpy.replication.rules import Standing
-from dkronpy.replication.situation import TICK, Situation
+from dkronpy.replication.situation import HURRY, TICK, Situation
 from dkronpy.replication.snapshots import pages_on_disk, write_store
 from dkronpy.replication.store import first_revision
 from dkronpy.replication.survey import (
@@ -55,6 +55,8 @@ log = logging.getLogger(__name__)
 
 STEPPING_OUT: Final = 5.0
 """Seconds that a server has to give up its seat when it stops."""
+LOCKING_OUT: Final = 20.0
+"""Seconds to wait until the members have restarted their etcd without a removed key. Clients wait for 30."""
 _NOT_OWN_ISSUES: Final = ("store", "lead", "leader")
 """The parts whose faults a server tells otherwise, or that are those of the whole cluster."""
 
@@ -235,6 +237,17 @@ class Replication:
             raise ReplicationError(self.here.problem or "the store has no leader: try again")
         await self._roster.remove(name)
         self._neighbours.seated()
+
+    async def await_lockout(self) -> list[str]:
+        """Wait until each member has restarted its etcd without the keys that were removed. Return those that haven't
+        in time."""
+        here = self.here
+        with suppress(TimeoutError):
+            async with asyncio.timeout(LOCKING_OUT):
+                await here.survey.look()
+                while any(member.trusts_removed_key or member.has_turn for member in here.members):  # noqa: ASYNC110
+                    await asyncio.sleep(HURRY)
+        return sorted(member.name for member in here.members if member.trusts_removed_key)
 
     async def reply(self, request: Request) -> Reply:
         """Answer another server."""

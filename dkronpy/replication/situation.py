@@ -116,6 +116,7 @@ class Situation:
             progress=self._progress(),
             lag=time.monotonic() - self.caught_up if self.quorum else 0.0,
             differs=self.differs,
+            trusts_removed_key=self.etcd.trusts_removed_key,
         )
 
     def _progress(self) -> Progress | None:
@@ -226,7 +227,8 @@ class Situation:
             try:
                 while True:
                     await self.roll_call()
-                    complete = not rules.absent(self.membership, self.members) or time.monotonic() > impatient
+                    urgent = time.monotonic() > impatient or self.etcd.trusts_removed_key
+                    complete = urgent or not rules.absent(self.membership, self.members)
                     if complete and rules.is_next(self.me, self.fellows):
                         self._has_turn = True
                         await self.roll_call()

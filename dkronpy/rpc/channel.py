@@ -28,7 +28,7 @@ from dkronpy.rpc.tls import PROTOCOL_NEWEST, PROTOCOL_OLDEST
 #
 # While the cluster's key is being changed, a node may have several keys. It greets with its primary key and adds a hint
 # that shows which key that is. The other side answers with the same key if it has it. The hint is an HMAC over the
-# greeting's nonce, and reveals nothing without the key.
+# greeting's nonce, and reveals nothing without the key. A channel ends when its key is removed.
 #
 # The keys are derived as in HKDF (RFC 5869). AES-GCM is NIST SP 800-38D.
 
@@ -122,6 +122,8 @@ SHORT = 16_384
 """Bytes of a frame that are little to send. Its messages could as well have waited for others."""
 GREETING = 5.0
 """Seconds that the greeting may take."""
+KEY_CHECK = 5.0
+"""Seconds after which a silent channel notices that its key was removed, so that its client can connect again."""
 
 Socket = ClientWebSocketResponse | web.WebSocketResponse
 In = TypeVar("In")
@@ -170,7 +172,7 @@ _UNREADABLE = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)
 
 class Channel(Generic[In]):
     """A channel after its greeting. `peer` is the name that the other end has proved with the key, `offset` what a
-    client has learned about the server's clock."""
+    client has learned about the server's clock. `revoked` says whether the key has been removed since."""
 
     def __init__(
         self,
@@ -181,12 +183,14 @@ class Channel(Generic[In]):
         side: str,
         message: Any,
         offset: Offset = NO_OFFSET,
+        revoked: Callable[[], bool] = lambda: False,
     ) -> None:
         other = "server" if side == "client" else "client"
         self.peer = peer
         self.version = version
         self.offset = offset
         self._socket = socket
+        self._revoked = revoked
         self._out = secret.seal(side)
         self._in = secret.seal(other)
         self._decoder: msgspec.msgpack.Decoder[list[In]] = msgspec.msgpack.Decoder(list[message])
@@ -216,6 +220,11 @@ class Channel(Generic[In]):
         self._closed = True
         self._wake.set()
 
+    def check_key(self) -> None:
+        """Raise ChannelError if the key was removed. The peer may have no other one."""
+        if self._revoked():
+            raise ChannelError(f"the key of the channel to {self.peer} was removed")
+
     async def write(self, gather: float = 0.0) -> None:
         """Send what is queued until the channel ends. After a short frame with several messages, more are likely to
         follow: let them gather for this long (seconds), which saves both ends work. Raises ChannelError."""
@@ -224,6 +233,7 @@ class Channel(Generic[In]):
                 await self._wake.wait()
                 self._wake.clear()
                 while self._queue and not self._closed:
+                    self.check_key()
                     several = len(self._queue) > 1
                     frame = self._frame()
                     await self._socket.send_bytes(frame)
@@ -257,6 +267,7 @@ class Channel(Generic[In]):
                 raise ChannelError(f"{self.peer} is gone: {error}") from error
             if frame.type is not WSMsgType.BINARY:
                 raise ChannelError(f"{self.peer} hung up")
+            self.check_key()
             try:
                 data = frame.data if self._in is None else self._in.open(frame.data)
                 yield self._decoder.decode(data)
@@ -275,7 +286,8 @@ async def converse(channel: Channel[In], handle: Callable[[In], None], *, gather
 
     tasks = [asyncio.create_task(channel.write(gather)), asyncio.create_task(read())]
     try:
-        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        while not (done := (await asyncio.wait(tasks, timeout=KEY_CHECK, return_when=asyncio.FIRST_COMPLETED))[0]):
+            channel.check_key()
         for task in done:
             task.result()
     finally:
@@ -320,7 +332,7 @@ async def greet(socket: ClientWebSocketResponse, kind: str, node: str, keys: Key
         raise ChannelError(str(error)) from error
     await socket.send_bytes(secret.proof("client"))
     offset = Offset(welcome.time - sent - error, error)
-    return Channel(socket, welcome.node, welcome.version, secret, "client", message, offset)
+    return Channel(socket, welcome.node, welcome.version, secret, "client", message, offset, _revocation(key, keys))
 
 
 async def answer(
@@ -342,7 +354,8 @@ async def answer(
         ours, theirs = f"{PROTOCOL_OLDEST}-{PROTOCOL_NEWEST}", f"{hello.oldest}-{hello.newest}"
         refusal = f"protocol versions {theirs} are not supported here, only {ours}"
     welcome = Welcome(version, node, os.urandom(NONCE_BYTES), b"", refusal, clock())
-    secret = Secret(hinted_key(keys(), hello.hint, hello.nonce), raw + _encode(welcome))
+    key = hinted_key(keys(), hello.hint, hello.nonce)
+    secret = Secret(key, raw + _encode(welcome))
     await socket.send_bytes(_encode(msgspec.structs.replace(welcome, proof=secret.proof("server"))))
     if refusal:
         raise ChannelError(f"rejected {hello.node[:100]!r}: {refusal}")
@@ -351,7 +364,11 @@ async def answer(
         secret.check("client", proof)
     except Unauthenticated as error:
         raise ChannelError(f"{hello.node[:100]!r}: {error}") from error
-    return Channel(socket, hello.node, version, secret, "server", message)
+    return Channel(socket, hello.node, version, secret, "server", message, revoked=_revocation(key, keys))
+
+
+def _revocation(key: bytes | None, keys: Keys) -> Callable[[], bool]:
+    return lambda: key is not None and key not in keys()
 
 
 T = TypeVar("T")

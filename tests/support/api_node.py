@@ -84,6 +84,7 @@ class FakeCluster:
     stops: bool = False
     others: list[Member] = field(default_factory=list)
     keys: FakeKeyring | None = None
+    still_accepting: list[str] = field(default_factory=list)
     membership: Membership = field(default_factory=Membership)
     view: ClusterView | None = None
     removed: list[str] = field(default_factory=list)
@@ -113,6 +114,9 @@ class FakeCluster:
 
     def keyring(self) -> FakeKeyring | None:
         return self.keys
+
+    async def await_lockout(self) -> Sequence[str]:
+        return self.still_accepting
 
     def stopping(self) -> bool:
         return self.stops

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import os
 import zlib
 from collections.abc import Iterable, Iterator, Sequence
@@ -37,6 +38,8 @@ BLOCK: Final = 16
 OVERHEAD: Final = 1 + NONCE + TAG
 """The bytes that encryption adds."""
 KEY_SIZES: Final = (16, 24, 32)
+_REMOVALS_KEPT: Final = 32
+"""So many digests of removed keys fit into the answer to a query."""
 
 
 class SealVersion(IntEnum):
@@ -51,10 +54,17 @@ class KeyringError(ValueError):
     """The operation isn't possible with this key."""
 
 
+def key_digest(key: bytes) -> str:
+    """Return a short text that identifies a key, and does not reveal it."""
+    return hashlib.sha256(b"dkronpy removed key" + key).hexdigest()[:16]
+
+
 class Keyring:
     """At least one key, the primary key first. Raises KeyringError for an invalid key size."""
 
-    def __init__(self, keys: Iterable[bytes]) -> None:
+    def __init__(self, keys: Iterable[bytes], removed: Iterable[str] = ()) -> None:
+        self.removed = list(removed)
+        """The digests of the keys that were removed last, for nodes that have missed it."""
         self._ciphers: dict[bytes, AESGCM] = {}
         for key in keys:
             self.add(key)
@@ -75,6 +85,7 @@ class Keyring:
         if len(key) not in KEY_SIZES:
             raise KeyringError(f"the key has {len(key)} bytes, but it must have 16, 24 or 32")
         self._ciphers.setdefault(key, AESGCM(key))
+        self.removed = [digest for digest in self.removed if digest != key_digest(key)]
 
     def use(self, key: bytes) -> None:
         """Make an installed key the primary key."""
@@ -87,6 +98,7 @@ class Keyring:
         if key == self.primary:
             raise KeyringError("this is the primary key, which encrypts: use another key first")
         self._ciphers.pop(key, None)
+        self.removed = [*dict.fromkeys([*self.removed, key_digest(key)])][-_REMOVALS_KEPT:]
 
     def seal(self, plain: bytes, associated: bytes | None = None) -> bytes:
         """Encrypt and authenticate `plain`, and authenticate `associated`."""

@@ -43,6 +43,8 @@ class InternalName(StrEnum):
     USE_KEY = "_serf_use-key"
     REMOVE_KEY = "_serf_remove-key"
     LIST_KEYS = "_serf_list-keys"
+    REMOVED_KEYS = "dkron-removed-keys"
+    """Not one of serf's. The answer is the digests of the keys that were removed, separated by spaces."""
 
 
 class InternalQueries:
@@ -67,6 +69,8 @@ class InternalQueries:
                 return self._change(query, Keyring.use)
             case InternalName.REMOVE_KEY:
                 return self._change(query, Keyring.remove)
+            case InternalName.REMOVED_KEYS if self._keyring is not None:
+                return " ".join(self._keyring.removed).encode()
             case _:
                 return None
 

@@ -41,6 +41,7 @@ class MemberCertificates:
         self._keys: dict[bytes, None] = {}
         self._hosts: dict[str, None] = {}
         self._renewal = _EVER[0]
+        self._trusted: frozenset[bytes] = frozenset()
 
     def renew(self, keys: Sequence[bytes], hosts: Collection[str], now: datetime) -> None:
         """Write a new certificate if it is due, or a key or a host is new. Raises OSError."""
@@ -61,6 +62,12 @@ class MemberCertificates:
         authorities = [_authority(key) for key in keys or [b""]]
         text = "".join([_signed(authority, authority, _EVER[1], _may_sign()) for authority in authorities])
         replace_file(self._directory / TRUSTED, text)
+        self._trusted = frozenset(keys)
+
+    def may_trust_others(self, keys: Sequence[bytes], started_with: str) -> bool:
+        """Whether an etcd may trust other keys than these, given the `fingerprint` that it was started with. Of one
+        that an earlier agent has started, nothing else is known."""
+        return started_with != fingerprint(keys) and not (self._trusted and self._trusted.issubset(keys))
 
 
 def fingerprint(keys: Sequence[bytes]) -> str:

@@ -179,6 +179,12 @@ class LocalEtcd:
         """Whether the process runs with other options or keys."""
         return not self._options(self.process.version, proxy).items() <= self.process.options.items()
 
+    @property
+    def trusts_removed_key(self) -> bool:
+        """Whether the process has to restart to lock out members that only have a removed key."""
+        started_with = self.process.options.get("DKRON_ETCD_TRUSTS", "")
+        return self.process.running and self._certificates.may_trust_others(self._keys(), started_with)
+
     async def start(self, program: EtcdProgram, membership: Membership, *, proxy: str = "", new: bool = False) -> None:
         """Start a member of the cluster; with `new`, its first. Without data it needs `seats` as they are now."""
         me = self._settings.node_name

@@ -32,6 +32,7 @@ async def test_list_keys(node: ApiNode, api: TestClient) -> None:
             "keys": {KEY: 1},
             "primary": {KEY: 1},
             "unreached": ["n3"],
+            "still_accepting": [],
         }
 
 
@@ -42,6 +43,12 @@ async def test_a_server_that_only_the_store_remembers_is_unreached(node: ApiNode
     async with api.post("/v1/keyring/remove", json={"key": KEY}) as response:
         report = await response.json()
     assert (report["complete"], report["unreached"]) == (True, ["down", "failed"])
+
+
+async def test_removing_names_the_servers_whose_etcd_is_late(node: ApiNode, api: TestClient) -> None:
+    node.cluster.keys, node.cluster.still_accepting = FakeKeyring(), ["n2"]
+    async with api.post("/v1/keyring/remove", json={"key": KEY}) as response:
+        assert (await response.json())["still_accepting"] == ["n2"]
 
 
 @pytest.mark.parametrize("operation", ["install", "use", "remove"])

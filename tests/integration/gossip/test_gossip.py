@@ -540,3 +540,26 @@ async def test_a_starting_node_closes_connections_without_an_answer(
     finally:
         gossip.close()
     assert caplog.messages == []
+
+
+async def test_a_node_that_was_down_during_a_change_of_keys_is_named_and_comes_back(tmp_path: Path) -> None:
+    old, spare, new = (bytes([number]) * 16 for number in range(3))
+    server = {"server": "true"}
+    async with our_node(tmp_path, "n1", tags=server, profile=FAST, key=old) as first:
+        async with our_node(tmp_path, "n2", profile=FAST, key=old) as second:
+            await second.gossip.join([first.address])
+            await settled([first, second], {"n1", "n2"})
+            assert (await first.gossip.install_key(spare)).unreached == []
+            await eventually(lambda: asyncio.to_thread((tmp_path / "n2" / "keyring.json").exists))
+        await first.sees("n2", MemberStatus.FAILED)
+        for change, key in (("install_key", new), ("use_key", new), ("remove_key", old)):
+            report = await getattr(first.gossip, change)(key)
+            assert (report.complete, report.unreached) == (True, ["n2"])
+
+        async with our_node(tmp_path, "n2", address=second.address, profile=FAST, key=new) as second:
+            assert await second.gossip.join([first.address]) == 1
+
+            async def only_the_removed_key_is_gone() -> bool:
+                return GossipFiles(tmp_path / "n2").keyring(new).keys == second.gossip.keys() == (new, spare)
+
+            await eventually(only_the_removed_key_is_gone)

@@ -74,6 +74,31 @@ async def test_rejects_a_greeting_with_an_unknown_key(client: Sequence[bytes], s
         await talk(client, server)
 
 
+@pytest.mark.parametrize("then", ["the client sends", "the server sends", "both are silent"])
+async def test_a_channel_ends_when_its_key_is_removed(monkeypatch: pytest.MonkeyPatch, then: str) -> None:
+    """Only the server removes it."""
+    monkeypatch.setattr("dkronpy.rpc.channel.KEY_CHECK", 0.01 if then == "both are silent" else 3600)
+    keys, heard = [NEW, OLD], list[str]()
+
+    async def serve(socket: web.WebSocketResponse) -> None:
+        channel: Channel[str] = await answer(socket, "test", "server", lambda: keys, str)
+        keys.remove(OLD)
+        if then == "the server sends":
+            channel.send("secret")
+        with suppress(ChannelError):
+            await converse(channel, heard.append)
+
+    app = web.Application()
+    app.router.add_get("/", websocket_handler(serve, max_msg_size=4096))
+    async with asyncio.timeout(30), TestClient(TestServer(app)) as client, client.ws_connect("/") as socket:
+        channel: Channel[str] = await greet(socket, "test", "client", lambda: [OLD], str)
+        if then == "the client sends":
+            channel.send("order")
+        with pytest.raises(ChannelError, match="server hung up"):
+            await converse(channel, heard.append)
+    assert heard == []
+
+
 async def welcomed(oldest: int, newest: int) -> Welcome:
     """Return the server's answer to a client with these protocol versions."""
 

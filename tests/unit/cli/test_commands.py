@@ -813,6 +813,13 @@ def test_keyring_names_the_nodes_that_it_did_not_reach(
     assert "locked out until you start it with the new key in --encrypt" in result.err
 
 
+def test_keyring_says_where_a_removed_key_still_works(dkron: Dkron, server: FakeServer) -> None:
+    server.on("POST", "/v1/keyring/remove", key_report(still_accepting=["n2"]))
+    result = dkron("keyring", "remove", "a2V5")
+    assert result.code == 0
+    assert "The etcd of n2 accepts the key until it has restarted." in result.err
+
+
 def test_a_key_missing_on_some_nodes_is_1(dkron: Dkron, server: FakeServer) -> None:
     report = key_report(complete=False, answered=1, errors={"n2": "the key is not in the keyring"})
     server.on("POST", "/v1/keyring/use", report)

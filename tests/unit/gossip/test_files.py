@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.gossip.codec.framing import Keyring
+from dkronpy.gossip.codec.framing import Keyring, key_digest
 from dkronpy.gossip.codec.messages import Address
 from dkronpy.gossip.context import GossipError
 from dkronpy.gossip.files import GossipFiles, Remembered
@@ -46,6 +46,16 @@ def test_installed_keys_survive_a_restart(tmp_path: Path) -> None:
     assert files.keyring(OLD).keys == (NEW,), "the configuration still has the old key"
     assert files.keyring(NEW).keys == (NEW,), "the configuration was updated"
     assert files.keyring(OTHER).keys == (OTHER, NEW), "another key has been configured since"
+
+
+def test_a_removal_is_remembered_until_the_key_is_installed_again(tmp_path: Path) -> None:
+    files, ring = GossipFiles(tmp_path), Keyring([NEW, OLD])
+    ring.remove(OLD)
+    files.save_keyring(ring, NEW)
+    ring = files.keyring(NEW)
+    assert ring.removed == [key_digest(OLD)]
+    ring.add(OLD)
+    assert ring.removed == []
 
 
 @pytest.mark.parametrize("damage", [b"", b'{"keys": ["x"], "configured": ""}', b'{"keys": [], "configured": ""}'])
