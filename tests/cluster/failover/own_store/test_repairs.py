@@ -23,7 +23,7 @@ def test_a_server_that_has_missed_a_change_of_keys_needs_the_new_one(make_cluste
     s1.dkron("keyring", "install", spare)
     until((s3.data / "gossip" / "keyring.json").exists, 60, "s3 has saved its keys")
     s3.stop()
-    cluster.add_jobs(2)
+    cluster.add_jobs()
     since = int(time.time()) + 1
 
     def changed(operation: str, key: str) -> bool:
