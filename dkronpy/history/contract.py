@@ -114,6 +114,18 @@ class HistoryFull(HistoryError):
     """The history has no room left."""
 
 
+class HistoryDamaged(HistoryError):
+    """The history's file is damaged. Trying again does not help."""
+
+    def __init__(self, fault: str, remedy: str) -> None:
+        super().__init__(fault, remedy)
+        self.fault = fault
+        self.remedy = remedy
+
+    def __str__(self) -> str:
+        return f"{self.fault}; {self.remedy}"
+
+
 class HistoryRejected(HistoryError):
     """The history can never hold this, for example because it is too large. Trying again does not help."""
 

@@ -366,6 +366,8 @@ class Replication:
         stays = here.me.used and (former.stage is Stage.MEMBER or any(o.cluster == former.cluster for o in others))
         here.record(former.unseated() if stays else Membership())
         here.state, before = None, here.store.place(None)
+        if self._neighbours.history is not None:
+            self._neighbours.history.detach()
         self._neighbours.moved()
         if before is not None:
             await before.close()

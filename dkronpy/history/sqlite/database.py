@@ -11,13 +11,13 @@ import sqlite3
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 import msgspec
 
-from dkronpy.history.contract import HistoryError, HistoryFull
+from dkronpy.history.contract import HistoryDamaged, HistoryError, HistoryFull
 from dkronpy.history.sqlite.schema import ADDED, APPLICATION_ID, EMPTY_INDEX, MIGRATIONS, UNKNOWN_WRITER
 from dkronpy.history.text import contains_any_case
 
@@ -111,6 +111,19 @@ class Database:
         self._check_open()
         return await self._loop.run_in_executor(self._pool, self._snapshot, work)
 
+    async def check_in_place(self) -> None:
+        """Raise HistoryDamaged if the open file has been deleted or replaced, which SQLite does not notice. Raises
+        HistoryError."""
+        self._check_open()
+        try:
+            moved = (await self._loop.run_in_executor(self._pool, self._path.stat)).st_ino != self._inode
+        except FileNotFoundError:
+            moved = True
+        except OSError as error:
+            raise _history_error(self._path, error) from error
+        if moved:
+            raise HistoryDamaged(f"the history {self._path} was deleted or replaced while in use", "restart the agent")
+
     @asynccontextmanager
     async def frozen(self, look: Callable[[sqlite3.Connection], T]) -> AsyncGenerator[FrozenFile[T]]:
         """Keep the file itself complete and unchanged, so that it can be copied. Writes go on, into the write-ahead
@@ -168,6 +181,7 @@ class Database:
         # The -wal and -shm files get the same mode.
         os.close(os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600))
         self._path.chmod(0o600)
+        self._inode = self._path.stat().st_ino
         connections: list[sqlite3.Connection] = []
         try:
             for _ in range(1 + _READERS):
@@ -248,9 +262,25 @@ class Database:
         return [(request, result, None) for request, result in zip(batch, results, strict=True)]
 
 
+def inspect(path: Path, look: Callable[[sqlite3.Connection], T], *, every_page: bool) -> T:
+    """Return what `look` reads from a file that nobody has open. With `every_page`, check the whole file for damage
+    first. Blocks, and raises HistoryError."""
+    try:
+        with closing(sqlite3.connect(f"{path.absolute().as_uri()}?immutable=1", uri=True)) as connection:
+            if every_page and connection.execute("PRAGMA quick_check(1)").fetchone() != ("ok",):
+                raise HistoryDamaged(f"the history {path} has damaged pages", "restore a copy")
+            return look(connection)
+    except sqlite3.Error as error:
+        raise _history_error(path, error) from error
+
+
 def _connect(path: Path) -> sqlite3.Connection:
     connection = sqlite3.connect(path, isolation_level=None, check_same_thread=False, cached_statements=256)
-    connection.execute("PRAGMA synchronous = FULL")
+    try:
+        connection.execute("PRAGMA synchronous = FULL")
+    except sqlite3.Error:  # the first statement finds a damaged header
+        connection.close()
+        raise
     connection.execute(f"PRAGMA journal_size_limit = {_WAL_KEPT}")
     # Python searches long texts several times as fast as SQLite's `instr`.
     connection.create_function("contains", 2, operator.contains, deterministic=True)
@@ -309,11 +339,11 @@ def _history_error(path: Path, error: Exception) -> Exception:
         case sqlite3.Error() if getattr(error, "sqlite_errorcode", None) in _FULL:
             translated = HistoryFull(f"{message}; free some space on its disk")
         case sqlite3.Error() if getattr(error, "sqlite_errorcode", 0) & 0xFF in _DAMAGED:
-            translated = HistoryError(f"{message}; restore a copy, or move the file away to start a new history")
+            translated = HistoryDamaged(message, "restore a copy, or move the file away to start a new history")
         case sqlite3.Error():
             translated = HistoryError(message)
         case msgspec.MsgspecError():
-            translated = HistoryError(f"{message}; a record is damaged: restore a copy")
+            translated = HistoryDamaged(f"{message}; a record is damaged", "restore a copy")
         case _:
             return error
     translated.__cause__ = error

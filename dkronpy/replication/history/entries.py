@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import os
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -51,6 +52,11 @@ def parts_of(server: str, changes: Sequence[bytes]) -> Iterator[BatchPart]:
     starts = range(0, len(data), PART_BYTES)
     for index, start in enumerate(starts):
         yield BatchPart(server, batch, index, len(starts), data[start : start + PART_BYTES])
+
+
+def digest(entry: bytes) -> bytes:
+    """Return what tells an entry from another one with the same number."""
+    return hashlib.sha256(entry).digest()[:16]
 
 
 def read_part(entry: bytes) -> BatchPart:

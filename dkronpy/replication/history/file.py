@@ -6,8 +6,8 @@ import asyncio
 import logging
 import os
 import sqlite3
-from collections.abc import Callable, Sequence
-from contextlib import AbstractAsyncContextManager
+from collections.abc import Callable, Generator, Sequence
+from contextlib import AbstractAsyncContextManager, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -15,10 +15,10 @@ from typing import Final
 import msgspec
 
 from dkronpy.history.changes import HistoryChange
-from dkronpy.history.contract import HistoryError, HistoryRejected
-from dkronpy.history.sqlite.database import Database, FrozenFile
+from dkronpy.history.contract import HistoryDamaged, HistoryError, HistoryRejected
+from dkronpy.history.sqlite.database import Database, FrozenFile, inspect
 from dkronpy.history.sqlite.history import on_connection
-from dkronpy.replication.history.entries import BatchPart, read_batch, read_part
+from dkronpy.replication.history.entries import BatchPart, digest, read_batch, read_part
 from dkronpy.replication.history.log import START, LogPlace
 
 log = logging.getLogger(__name__)
@@ -27,8 +27,10 @@ _TABLES: Final = {
     "log_place": "era TEXT NOT NULL, number INTEGER NOT NULL, size INTEGER NOT NULL",
     "log_part": "server TEXT NOT NULL, batch BLOB NOT NULL, part INTEGER NOT NULL, data BLOB NOT NULL, "
     "UNIQUE (server, part)",
+    "log_last": "number INTEGER NOT NULL, size INTEGER NOT NULL, digest BLOB NOT NULL",
 }
-"""Only a file that follows a log has these. `log_part` holds the parts of batches whose last part is still to come."""
+"""Only a file that follows a log has these. `log_part` holds the parts of batches whose last part is still to come.
+`log_last` identifies the newest entry; servers of 0.3.0 neither create nor update it."""
 _INVALID: Final = (ArithmeticError, LookupError, TypeError, ValueError, sqlite3.DataError, sqlite3.IntegrityError)
 """Errors that come from a change itself, and so are the same on every server."""
 
@@ -38,10 +40,11 @@ Result = int | HistoryRejected | None
 
 @dataclass(frozen=True, slots=True)
 class Standing:
-    """The era whose log a file follows, and how far it has come."""
+    """The era whose log a file follows, and how far it has come. `last` is the digest of its newest entry, if known."""
 
     era: str
     place: LogPlace
+    last: bytes | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,23 +73,45 @@ class ReplicaFile:
         self._replaced = replaced
         self.incoming = Path(f"{path}.copy")
         """Where a copy of another server's file arrives."""
+        self.consent = Path(f"{path}.keep")
+        """An operator creates this file to let the cluster continue with this server's history."""
+        self.damage = ""
+        """How the file is damaged, once that has shown."""
+        self.astray = False
+        """Whether the file has entries that the log does not have."""
+
+    @contextmanager
+    def noting_damage(self) -> Generator[None]:
+        """Remember the damage that the block runs into. Operators need not do anything about it yet."""
+        try:
+            yield
+        except HistoryDamaged as error:
+            self.damage = self.damage or error.fault
+            raise HistoryDamaged(error.fault, "this server copies it anew from another one") from error
 
     async def standing(self) -> Standing | None:
         """Return None if the file follows no log."""
-        if not self._database.is_open:  # after `replace` has failed
+        if not self._database.is_open:  # it is damaged, or `replace` has failed
             await self._database.open()
         return await self._database.read(_standing)
 
-    async def begin(self, era: str) -> None:
-        """Put the file at the start of a log, after all writes that were accepted before."""
+    async def check(self) -> None:
+        """Look for damage that shows at a glance."""
+        with self.noting_damage():
+            await self._database.check_in_place()
+            await self._database.read(_standing)
+
+    async def begin(self, era: str, place: LogPlace = START) -> None:
+        """Put the file at a place of a log, after all writes that were accepted before."""
 
         def work(connection: sqlite3.Connection) -> None:
             _drop_tables(connection)
             for table, columns in _TABLES.items():
                 connection.execute(f"CREATE TABLE {table} ({columns})")
-            connection.execute("INSERT INTO log_place VALUES (?, ?, ?)", (era, START.number, START.size))
+            connection.execute("INSERT INTO log_place VALUES (?, ?, ?)", (era, place.number, place.size))
 
         await self._database.write(work)
+        self.astray = False
 
     async def end(self) -> None:
         """Make it a file that follows no log."""
@@ -105,14 +130,32 @@ class ReplicaFile:
 
     async def discard_copy(self) -> None:
         """Delete what has arrived of a copy."""
+        await _delete(self.incoming)
+
+    async def has_consent(self) -> bool:
+        return await asyncio.to_thread(os.path.exists, self.consent)
+
+    async def discard_consent(self) -> None:
+        await _delete(self.consent)
+
+    async def standing_of_copy(self) -> Standing | None:
+        """Return that of the complete copy. If this file is damaged, the one that it once came from may be, too."""
         try:
-            await asyncio.to_thread(self.incoming.unlink, missing_ok=True)
+            return await asyncio.to_thread(inspect, self.incoming, _standing, every_page=bool(self.damage))
+        except HistoryDamaged as error:
+            raise HistoryError("its file is damaged, too") from error
+
+    async def start_empty(self, era: str) -> None:
+        """Put the damaged file aside, and a new one in its place."""
+        try:
+            await asyncio.to_thread(self.incoming.write_bytes, b"")
         except OSError as error:
-            raise HistoryError(f"can't delete {self.incoming}: {error.strerror}") from error
+            raise HistoryError(f"can't create {self.incoming}: {error.strerror}") from error
+        await self.replace(era)
 
     async def replace(self, era: str) -> None:
-        """Put the complete copy of a file of `era` in this one's place. If this one has runs of another era, keep it
-        as PATH.old. Cancelling waits for the end."""
+        """Put the complete copy of a file of `era` in this one's place. Keep this one as PATH.damaged if it is
+        damaged, or as PATH.old if it may have runs that the copy lacks. Cancelling waits for the end."""
         replacing = asyncio.create_task(self._replace(era))
         try:
             await asyncio.shield(replacing)
@@ -121,30 +164,38 @@ class ReplicaFile:
             raise
 
     async def _replace(self, era: str) -> None:
-        standing = await self.standing()
-        keep = (standing is None or standing.era != era) and await self._database.read(_has_runs)
+        aside = await self._aside(era)
         await self._database.close()
         try:
-            await asyncio.to_thread(self._move, keep)
+            await asyncio.to_thread(self._move, aside)
+            self.damage, self.astray = "", False
         except OSError as error:
             raise HistoryError(f"can't replace the history {self._path}: {error}") from error
         finally:
             await self._database.open()
         self._replaced()
-        if keep:
-            log.warning("the cluster's history has replaced this server's own, which is now in %s.old", self._path)
+        if aside:
+            log.warning("the cluster's history has replaced this server's own, which is now in %s", aside)
 
-    def _move(self, keep: bool) -> None:
+    async def _aside(self, era: str) -> str:
+        """Return the path under which to keep the file; "" if it has nothing that a file of `era` lacks."""
+        if self.damage:
+            return f"{self._path}.damaged"
+        standing = await self.standing()
+        foreign = standing is None or standing.era != era or self.astray
+        return f"{self._path}.old" if foreign and await self._database.read(_has_runs) else ""
+
+    def _move(self, aside: str) -> None:
         """The old file leaves before its write-ahead log, and both before the new file comes. A crash in between leaves
         no file, so the server copies again."""
         suffixes = ("", "-wal", "-shm")
-        if keep:
+        if aside:
             for suffix in suffixes:
-                Path(f"{self._path}.old{suffix}").unlink(missing_ok=True)
+                Path(aside + suffix).unlink(missing_ok=True)
         for suffix in suffixes:
             old = Path(f"{self._path}{suffix}")
-            if keep and old.exists():
-                old.rename(f"{self._path}.old{suffix}")
+            if aside and old.exists():
+                old.rename(aside + suffix)
             old.unlink(missing_ok=True)
         self._flush_folder()
         self.incoming.rename(self._path)
@@ -158,14 +209,24 @@ class ReplicaFile:
             os.close(folder)
 
 
+async def _delete(path: Path) -> None:
+    try:
+        await asyncio.to_thread(path.unlink, missing_ok=True)
+    except OSError as error:
+        raise HistoryError(f"can't delete {path}: {error.strerror}") from error
+
+
 # ---- What runs in the database's threads.
 
 
 def _standing(connection: sqlite3.Connection) -> Standing | None:
-    if connection.execute("SELECT 1 FROM sqlite_master WHERE name = 'log_place'").fetchone() is None:
+    tables = {name for (name,) in connection.execute("SELECT name FROM sqlite_master WHERE name LIKE 'log%'")}
+    if "log_place" not in tables:
         return None
     era, number, size = connection.execute("SELECT era, number, size FROM log_place").fetchone()
-    return Standing(era, LogPlace(number, size))
+    newest = "SELECT digest FROM log_last JOIN log_place USING (number, size)"
+    last = connection.execute(newest).fetchone() if "log_last" in tables else None
+    return Standing(era, LogPlace(number, size), None if last is None else last[0])
 
 
 def _has_runs(connection: sqlite3.Connection) -> bool:
@@ -188,6 +249,10 @@ def _apply(connection: sqlite3.Connection, entries: Sequence[tuple[int, bytes]])
             applied.append(AppliedPart(part, changes, [_make(connection, change) for change in changes]))
             place = LogPlace(number, place.after(entry).size)
     connection.execute("UPDATE log_place SET number = ?, size = ?", (place.number, place.size))
+    if applied:
+        connection.execute(f"CREATE TABLE IF NOT EXISTS log_last ({_TABLES['log_last']})")
+        last = place.number, place.size, digest(entries[-1][1])
+        connection.execute("REPLACE INTO log_last (rowid, number, size, digest) VALUES (1, ?, ?, ?)", last)
     return place, applied
 
 

@@ -6,13 +6,13 @@ import asyncio
 import logging
 import time
 from collections.abc import Callable, Mapping
-from functools import partial
 
-from dkronpy.history.contract import HistoryError
+from dkronpy.history.contract import HistoryDamaged, HistoryError
 from dkronpy.logs import FirstFailure
 from dkronpy.replication.history.file import AppliedPart, ReplicaFile
 from dkronpy.replication.history.log import RETRY, START, HistoryLog, LogPlace
-from dkronpy.replication.history.transfer import Fetch, FileWanted, megabytes
+from dkronpy.replication.history.renewal import FileRenewal
+from dkronpy.replication.history.transfer import Fetch
 from dkronpy.store.contract import StoreError
 
 log = logging.getLogger(__name__)
@@ -23,6 +23,8 @@ BEHIND = 30.0
 """Seconds for which a file may stay behind those of others and still count as whole."""
 PAUSE_FIRST, PAUSE_MAX = 0.1, 10.0
 """Seconds between attempts while the file can't be written or copied."""
+REPAIR_PAUSE_FIRST, REPAIR_PAUSE_MAX = 5.0, 600.0
+"""Seconds between attempts to replace a damaged file that still takes writes. Each may copy a whole file in vain."""
 
 
 class LogFollower:
@@ -46,6 +48,10 @@ class LogFollower:
         self._behind_since: float | None = None
         self._copying = False
         self._follows = False
+        self._renewal = FileRenewal(history_log, file, others, self._progress)
+        self._next_repair, self._repair_pause = 0.0, REPAIR_PAUSE_FIRST
+        self._unrepaired = ""
+        """Why the last attempt to replace a damaged file has failed."""
         self.trouble: HistoryError | None = None
         """Why the file does not follow the log at the moment."""
         self.own: AppliedPart | None = None
@@ -55,6 +61,11 @@ class LogFollower:
     def settled(self) -> bool:
         """Whether it is known yet if the file can follow the log."""
         return self._follows or self.trouble is not None
+
+    @property
+    def fault(self) -> str:
+        """What is wrong with the file, or nothing."""
+        return self._unrepaired or str(self.trouble or self._file.damage)
 
     async def reach(self, number: int) -> None:
         """Wait until the file has the entries up to this number. Raises HistoryError if it can't."""
@@ -79,7 +90,8 @@ class LogFollower:
         await self.log.until(lambda: self.log.loaded)
         while True:
             try:
-                await self._advance(fetch)
+                with self._file.noting_damage():
+                    await self._advance(fetch)
             except StoreError as error:  # the mirror reports the store's faults
                 log.debug("can't read the history's log, trying again: %s", error)
                 await asyncio.sleep(RETRY)
@@ -91,23 +103,29 @@ class LogFollower:
             else:
                 failures.succeeded()
                 pause = PAUSE_FIRST
-                await self.log.until(lambda: self._place != self.log.head)
+                await self.log.until(lambda: self._place != self.log.head or self._repair_due)
 
     async def _advance(self, fetch: Fetch) -> None:
-        """Apply the next entries, or copy the file."""
+        """Apply the next entries, or get another file."""
         if self._behind_since is None:
             self._behind_since = time.monotonic()
+        if self._place is not None and self._repair_due:
+            await self._repair(fetch)
         if self._place is None:
-            self._place = await self._place_in_log() or await self._copy(fetch)
+            self._place = await self._renewal.place()
+        if self._place is None:
+            self._whole.clear()
+            await self._renew(fetch)
+            return
         goal = self.log.head
-        if self._place > goal:  # a copy can be ahead of the watch
-            await self.log.load()
-            if self._place > self.log.head:
-                raise HistoryError("the store has lost entries of the history's log: run `dkron cluster recover`")
-        elif self._place < goal:
+        if not self.log.may_pass(self._place):
+            self._place = None
+            return
+        if self._place < goal:
             entries = await self.log.read(self._place.number)
             if not entries or entries[-1][0] != self._place.number + len(entries):
-                await self._confirm_gap(self._place)
+                await self.log.load()
+                self._renewal.gap, self._place = self._place.number + 1, None
                 return
             self._place, applied = await self._file.apply(entries)
             self.own = next((one for one in reversed(applied) if one.part.server == self._name), self.own)
@@ -117,57 +135,40 @@ class LogFollower:
         self._follows = True
         self._report(None)
 
-    async def _place_in_log(self) -> LogPlace | None:
-        """Return the file's place if the log continues from there."""
-        standing = await self._file.standing()
-        if standing is None or standing.era != self.log.era or standing.place.number < self.log.tail.number:
-            return None
-        return standing.place
+    @property
+    def _repair_due(self) -> bool:
+        stuck = isinstance(self.trouble, HistoryDamaged)
+        return bool(self._file.damage) and (stuck or time.monotonic() >= self._next_repair)
 
-    async def _confirm_gap(self, place: LogPlace) -> None:
-        """Forget the file's place, because the entries after it have been trimmed."""
-        await self.log.load()
-        if place.number >= self.log.tail.number:
-            raise HistoryError("somebody has deleted entries of the history's log: run `dkron cluster recover`")
-        self._place = None
+    async def _repair(self, fetch: Fetch) -> None:
+        """Replace a damaged file. Until that works, the server uses what is left of it: all servers may have the same
+        damage, and jobs must go on."""
+        self._next_repair = time.monotonic() + self._repair_pause
+        self._repair_pause = min(self._repair_pause * 2, REPAIR_PAUSE_MAX)
+        place = self._place
+        try:
+            await self._renew(fetch)
+        except HistoryError as error:
+            if self._file.damage:  # it is still the same file
+                self._place = place
+            if str(error) != self._unrepaired:
+                log.warning("%s", error)
+            self._unrepaired = str(error)
 
-    async def _copy(self, fetch: Fetch) -> LogPlace:
-        """Replace the file by that of another server, and return its place. Meanwhile, this server's mark at the log's
-        start keeps the others from trimming."""
-        self._whole.clear()
-        self._copying = True
+    async def _renew(self, fetch: Fetch) -> None:
+        """Get another file. Meanwhile, this server's mark at the log's start keeps the others from trimming."""
+        self._copying, self._place = True, None
         try:
             await self.log.mark(self._name, START)
-            source = await self._fetch_any(fetch)
-            await self._file.replace(self.log.era)
-            place = await self._place_in_log()
+            await self._renewal.renew(fetch)
+            self._unrepaired = ""
         finally:
             self._copying = False
             await self._file.discard_copy()
-        if place is None:
-            raise HistoryError(f"the copy of the history from {source} was out of date when it had arrived")
-        log.info("copied the history from %s", source)
-        return place
 
-    async def _fetch_any(self, fetch: Fetch) -> str:
-        """Fetch the file of the first server that gives it, and return its name. Those that are furthest come first."""
-        addresses, reasons = self._others(), list[str]()
-        for source in sorted(addresses, key=lambda name: self.log.marks.get(name, START), reverse=True):
-            if not addresses[source]:
-                reasons.append(f"{source} (its address is unknown)")
-                continue
-            wanted = FileWanted(self.log.era, self.log.tail.number)
-            try:
-                await fetch(addresses[source], wanted, self._file.incoming, partial(self._progress, source))
-            except HistoryError as error:
-                reasons.append(f"{source} ({error})")
-                await self._file.discard_copy()
-            else:
-                return source
-        raise HistoryError(f"can't copy the history from {' or '.join(reasons) or 'another server: none is known'}")
-
-    def _progress(self, source: str, arrived: int, size: int) -> None:
-        self._report(HistoryError(f"copies the history from {source} ({megabytes(arrived)} of {megabytes(size)} MB)"))
+    def _progress(self, progress: str) -> None:
+        self._unrepaired = ""
+        self._report(HistoryError(progress))
 
     def _report(self, trouble: HistoryError | None) -> None:
         self.trouble = trouble
@@ -176,13 +177,15 @@ class LogFollower:
     # ---- the log
 
     async def tend(self) -> None:
-        """Mark how far the file is, trim the log, and notice when the file stays behind, until cancelled."""
+        """Mark how far the file is, trim the log, and notice when the file stays behind or is damaged, until
+        cancelled."""
         await self.log.until(lambda: self.log.loaded)
         while True:
             await asyncio.sleep(MARKING)
             late = self._behind_since is not None and time.monotonic() - self._behind_since > BEHIND
             if late and any(mark > (self._place or START) for mark in self.log.marks.values()):
                 self._whole.clear()
+            await self._look_for_damage()
             try:
                 if self._copying:
                     await self.log.mark(self._name, START)
@@ -191,3 +194,13 @@ class LogFollower:
                 await self.log.trim({self._name, *self._others()})
             except StoreError as error:  # writers report a log that is too long
                 log.debug("can't trim the history's log, trying again: %s", error)
+
+    async def _look_for_damage(self) -> None:
+        try:
+            await self._file.check()
+        except HistoryError as error:  # `follow` reports what lasts
+            log.debug("can't check the history's file: %s", error)
+        if self._file.damage:
+            if await self._file.has_consent():
+                self._next_repair = 0.0
+            self.log.announce()

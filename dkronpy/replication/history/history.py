@@ -5,14 +5,15 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 
 from dkronpy.history.changes import HistoryChange, RewriteFires, WriteRuns
-from dkronpy.history.contract import HistoryError, OutputLimit
+from dkronpy.history.contract import HistoryDamaged, HistoryError, OutputLimit
 from dkronpy.history.sqlite.history import SqliteHistory
-from dkronpy.history.tables import Indexed, Key
+from dkronpy.history.tables import Indexed, Key, T, Work
 from dkronpy.model.execution import Execution, OutputChunk
 from dkronpy.replication.history import transfer
 from dkronpy.replication.history.entries import key_of, without_dropped
@@ -86,12 +87,18 @@ class ReplicatedHistory(SqliteHistory):
         """Why the file is not up to date."""
         if self._sharing is None:
             return None
-        if self._sharing.follower.trouble is not None:
-            return str(self._sharing.follower.trouble)
+        if fault := self._sharing.follower.fault:
+            return fault
         return None if self.whole.is_set() else "catches up with the history of the other servers"
 
     async def open(self) -> None:
-        await super().open()
+        """A damaged file is no reason to fail if other servers have the history."""
+        try:
+            await super().open()
+        except HistoryDamaged as error:
+            if not self._others():
+                raise
+            log.warning("%s; this server copies it anew from another one", error.fault)
         await self._file.discard_copy()
 
     async def close(self) -> None:
@@ -117,6 +124,12 @@ class ReplicatedHistory(SqliteHistory):
             self._switch(era)
             self.whole.clear()
         self._start()
+
+    def detach(self) -> None:
+        """Forget the log, because this server gives up its store. The next one may have another log of the same era."""
+        self._switch(None)
+        self._file.astray = False
+        self.whole.clear()
 
     async def end(self) -> None:
         """Continue alone: apply what is left in the log, and delete it. No other server may use the store. Raises
@@ -190,7 +203,15 @@ class ReplicatedHistory(SqliteHistory):
         """Return the handler of `PATH` on the RPC port, from which other servers copy the file."""
         return transfer.handler(self._file, self._name, self._keys)
 
-    # ---- writes
+    # ---- reads and writes
+
+    async def _read(self, work: Work[T]) -> T:
+        with nullcontext() if self._alone else self._file.noting_damage():
+            return await super()._read(work)
+
+    async def _write(self, work: Work[T]) -> T:
+        with nullcontext() if self._alone else self._file.noting_damage():
+            return await super()._write(work)
 
     async def _store(self, executions: Sequence[Execution], chunks: Sequence[OutputChunk]) -> None:
         if self._alone:

@@ -5,6 +5,7 @@
 | `log/NUMBER` | an entry; the first has the number 1 |
 | `at/head` | the place after the newest entry. Each new entry depends on its revision, which gives them one order |
 | `at/tail` | the place up to which entries are deleted |
+| `at/origin` | the place at which an operator has made one server's file the cluster's history, if any |
 | `at/server/NAME` | the server's mark: the place up to which its file has the entries |"""
 
 from __future__ import annotations
@@ -95,9 +96,10 @@ class HistoryLog:
         root = f"{PREFIX}{quote(era, safe='')}/"
         self._entries, self._places = f"{root}log/", f"{root}at/"
         self._head, self._tail, self._mark = (self._places + name for name in ("head", "tail", "server/"))
+        self._origin = f"{self._places}origin"
         self.era = era
         self.loaded = False
-        self.head = self.tail = START
+        self.head = self.tail = self.origin = START
         self.marks: dict[str, LogPlace] = {}
         self._revisions: dict[str, int] = {}
         self._marked: dict[str, float] = {}
@@ -109,6 +111,10 @@ class HistoryLog:
     @property
     def full(self) -> bool:
         return self.head.size - self.tail.size >= LONGEST
+
+    def may_pass(self, place: LogPlace) -> bool:
+        """Whether a place can be one of this log, judging by its head."""
+        return place.number < self.head.number or place == self.head
 
     async def until(self, holds: Callable[[], bool]) -> None:
         """Wait for a condition. It is checked whenever the log's places change, and after `announce`."""
@@ -153,6 +159,8 @@ class HistoryLog:
             self.head = _decode(change.value)
         elif change.key == self._tail:
             self.tail = _decode(change.value)
+        elif change.key == self._origin:
+            self.origin = _decode(change.value)
         elif change.key.startswith(self._mark):
             self.marks[name], self._marked[name] = _decode(change.value), time.monotonic()
 
@@ -162,6 +170,23 @@ class HistoryLog:
             return [self._appended]
         page = await self._store.list(self._entries, after=self._key(after), limit=PAGE)
         return [(int(entry.key.removeprefix(self._entries)), entry.value) for entry in page.entries]
+
+    async def entry(self, number: int) -> bytes | None:
+        """Return an entry, unless it has been deleted."""
+        found = await self._store.get(self._key(number))
+        return None if found is None else found.value
+
+    async def restart(self, after: int) -> LogPlace:
+        """Drop all entries, and continue at a place beyond them and beyond the number `after`. No file is there yet, so
+        all servers will copy the first one that is. Return the place."""
+        dropped = range(self.tail.number + 1, self.head.number + 1)
+        place = LogPlace(max(after, self.head.number) + 1, self.head.size)
+        places = [Put(key, _encode(place)) for key in (self._head, self._tail, self._origin)]
+        await self._store.commit([self._guard(self._head)], places)
+        for batch in batches(Delete(self._key(number)) for number in dropped):
+            await self._store.commit([], batch)
+        await self.load()
+        return place
 
     async def append(self, entry: bytes) -> int:
         """Add an entry, and return its number. Tries until the store answers.

@@ -99,7 +99,8 @@ def handler(file: ReplicaFile, name: str, keys: Keys) -> Handler:
         try:
             async with _talking(await answer(socket, KIND, name, keys, FileWanted | PieceStored)) as talk:
                 try:
-                    await _send(talk, file)
+                    with file.noting_damage():
+                        await _send(talk, file)
                 except HistoryError as error:
                     talk.send(FileRefused(str(error)))
                     while True:  # until the receiver has read it and hangs up
@@ -112,6 +113,8 @@ def handler(file: ReplicaFile, name: str, keys: Keys) -> Handler:
 
 async def _send(talk: _Talk, file: ReplicaFile) -> None:
     wanted = await talk.expect(FileWanted)
+    if file.damage or file.astray:
+        raise HistoryError("its file is damaged" if file.damage else "its file does not fit the log")
     async with file.frozen() as frozen:
         if frozen.state is None or frozen.state.era != wanted.era or frozen.state.place.number < wanted.number:
             raise HistoryError("it lacks the cluster's history, too")

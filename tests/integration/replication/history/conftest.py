@@ -19,6 +19,8 @@ async def servers(monkeypatch: pytest.MonkeyPatch) -> AsyncGenerator[Replicas]:
     """Servers that hardly pause, are patient with a slow machine, and copy files in many pieces."""
     monkeypatch.setattr(follower, "MARKING", 0.01)
     monkeypatch.setattr(follower, "PAUSE_MAX", 0.1)
+    monkeypatch.setattr(follower, "REPAIR_PAUSE_FIRST", 0.05)
+    monkeypatch.setattr(follower, "REPAIR_PAUSE_MAX", 0.1)
     monkeypatch.setattr(follower, "RETRY", 0.002)
     monkeypatch.setattr(log, "RETRY", 0.002)
     monkeypatch.setattr(writer, "GATHER", 0)

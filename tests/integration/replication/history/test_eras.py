@@ -154,7 +154,7 @@ async def test_a_store_that_was_set_back_is_reported(servers: Replicas) -> None:
     await one.history.write([ran("a", T0)], [])
     await recover(servers, one, {})
     one.history.follow(ERA)
-    await comes_true(lambda: "dkron cluster recover" in str(one.history.fault))
-    with pytest.raises(HistoryError, match="dkron cluster recover"):
+    await comes_true(lambda: "does not fit the store's log" in str(one.history.fault))
+    with pytest.raises(HistoryError, match=r"create the file .*history\.db\.keep"):
         await one.history.write([ran("b", T0)], [])
     assert (one.history.whole.is_set(), servers.log()) == (False, [])
