@@ -87,6 +87,7 @@ class Server:
         self._settings = settings
         self._node = node
         self._known = members
+        self._suspected = gossip.suspected
         self._changed = changed
         self._metrics = metrics
         self._rpc_keys = rpc_keys = gossip.keys
@@ -299,6 +300,7 @@ class Server:
             holds_lease=lambda: self.candidacy.leadership.holds_lease,
             compare_clock=self._check_clock,
             find_role=self._liaison.find_role,
+            suspected=self._suspected,
         )
         store = None if self.replication is None else self.replication.here.membership.store_id
         self._term = LeaderTerm(

@@ -213,6 +213,11 @@ class Gossip:
         the same object until a member changes."""
         return self._serf.members()
 
+    def suspected(self) -> set[str]:
+        """Return the names of the members that still count as alive, but may have failed. `on_change` is not called
+        for them."""
+        return self._serf.suspected()
+
     def set_tags(self, tags: Mapping[str, str]) -> None:
         """Change this node's tags. Raises GossipError if they are too large."""
         try:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass
 
 from dkronpy.catalog.catalog import Catalog
@@ -71,6 +71,8 @@ class Resources:
     Returns why this server may not lead, or None if its clock is right."""
     find_role: Callable[[], Awaitable[None]] = no_other_cluster
     """Records whether this cluster schedules or stands by for another one. Raises Deposed."""
+    suspected: Callable[[], Collection[str]] = frozenset
+    """Returns the members that gossip suspects to have failed."""
 
 
 # ---- Commits steps one after the other, each guarded by the epoch and the cursor, and repeats a commit until its

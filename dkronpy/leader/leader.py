@@ -196,6 +196,7 @@ class Leader:
                 await self._sleep(wait)
                 continue
             board.members = resources.members()
+            board.suspected = resources.suspected()
             board.drained = resources.mirror.drains.keys()
             sessions = self.sessions.current()
             for node, inventory in board.inbox.inventories:

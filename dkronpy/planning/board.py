@@ -87,9 +87,9 @@ class Snapshot(msgspec.Struct, frozen=True):
 
 
 class Board(Definitions):
-    """The jobs, their states and the runs in flight. The leader sets `members`, `drained` and `spools` before each
-    plan, and `pause`, `env`, `exclusions` and the queue's limits when they change. Everything else goes through the
-    `inbox`."""
+    """The jobs, their states and the runs in flight. The leader sets `members`, `suspected`, `drained` and `spools`
+    before each plan, and `pause`, `env`, `exclusions` and the queue's limits when they change. Everything else goes
+    through the `inbox`."""
 
     def __init__(
         self,
@@ -112,6 +112,8 @@ class Board(Definitions):
         self.env = snapshot.env
         self.exclusions = Exclusions(snapshot.calendars)
         self.members: Sequence[Member] = ()
+        self.suspected: Collection[str] = ()
+        """Nodes that have missed a probe of gossip. If their machine is gone, their session lasts some seconds more."""
         self.drained: Collection[str] = ()
         """Nodes that tags no longer pick."""
         self.spools: Mapping[str, str] = {}
@@ -362,6 +364,10 @@ class Board(Definitions):
         if not self.drained:
             return members
         return [member for member in members if member.name not in self.drained]
+
+    def passed_over(self, job: str) -> set[str]:
+        """Return the nodes that get the job's runs only if no others fit."""
+        return self.start_failures.passed_over(job, self.now).union(self.suspected)
 
     def update_candidates(self) -> None:
         """Update the nodes that tags pick from, if any has joined, left or changed."""

@@ -61,7 +61,7 @@ def find_nodes(board: Board, job: Job, run: Execution | None = None) -> tuple[li
     except ValueError as error:
         # Tags are checked when a job is written. A job that entered the store another way must not stop the plan.
         return [], Blocker(Reason.NO_TARGET, f"tags: {error}")
-    nodes = fit.pick(board.rng, board.start_failures.passed_over(job.name, board.now))
+    nodes = fit.pick(board.rng, board.passed_over(job.name))
     if not nodes:
         away = fit.away or last_node(board.state(job.name), board.candidates)
         return [], Blocker(Reason.NO_TARGET, lacking(job, fit.refusing), away)

@@ -58,5 +58,5 @@ def _other_nodes(board: Board, job: Job, run: Run) -> list[str]:
     """Return the best nodes in session that fit the job, and have never had this run, here or at another scheduler."""
     had = run.nodes.union(() if job.handover is None else job.handover.elsewhere)
     nodes = [node for node in board.candidates.of(job).in_session if node not in had]
-    passed_over = board.start_failures.passed_over(job.name, board.now)
+    passed_over = board.passed_over(job.name)
     return [node for node in nodes if node not in passed_over] or nodes

@@ -136,7 +136,7 @@ def _next_attempt(
     """Return the next attempt after a failed one, or why none follows although the job allows it."""
     if job is None or failed.success or failed.reason == Reason.OUTSIDE_WINDOW:
         return None, ""
-    ready = board.spools.keys() - board.start_failures.passed_over(job.name, now)
+    ready = board.spools.keys() - board.passed_over(job.name)
 
     def attempt(taken: Container[Key]) -> Execution | None:
         return retry(job, failed, board.targets, ready, now, board.epoch, refused=refused, taken=taken)

@@ -125,6 +125,10 @@ class Serf:
         changes."""
         return self._members.by_name()
 
+    def suspected(self) -> set[str]:
+        """Return the names of the members that still count as alive, but have missed a probe and not refuted that."""
+        return {node.name for node in self._swim.nodes if node.suspicion is not None}
+
     def set_tags(self, tags: Mapping[str, str]) -> None:
         """Change this node's tags. Raises TagsError if they are too large."""
         meta = encode_tags(tags)

@@ -105,6 +105,20 @@ def test_a_suspended_node_refutes_or_returns() -> None:
     assert network.run(2 * MINUTE, lambda: agree(nodes, ALIVE, names(nodes)))
 
 
+def test_a_node_is_suspected_until_it_refutes_or_fails() -> None:
+    network = Network(7)
+    observer, sleeper, *_ = settled(network, 5)
+    assert observer.serf.suspected() == set()
+    for refutes in (True, False):
+        network.kill(sleeper)
+        assert network.run(10 * SECOND, lambda: observer.serf.suspected() == {sleeper.name})
+        assert sleeper.name in observer.sees(ALIVE)
+        if refutes:
+            network.resume(sleeper)
+        assert network.run(30 * SECOND, lambda: not observer.serf.suspected())
+        assert sleeper.name in observer.sees(ALIVE if refutes else FAILED)
+
+
 def test_a_node_that_leaves_is_seen_as_left() -> None:
     network = Network(8, loss=0.05, duplicates=0.05)
     nodes = settled(network, 30)
