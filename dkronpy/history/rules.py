@@ -59,6 +59,8 @@ def newest_first(execution: Execution) -> tuple[int, int, str, str]:
 
 def keeps(old: Execution, new: Execution) -> bool:
     """Whether the stored record `old` stays when `new`, with the same key, is written."""
+    if new.recalled and old.state in ENDED and old.state is not State.LOST:
+        return True  # the store went back to older data, but the history did not
     return old == new or not replaces(new.state, old.state) or covers(old, new) or _is_incomplete(new, old)
 
 

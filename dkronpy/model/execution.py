@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from enum import StrEnum
+from typing import Final
 
 import msgspec
 
@@ -191,6 +192,11 @@ class Declined(msgspec.Struct, frozen=True, gc=False):
     reason: str
 
 
+RECALLED: Final = "it was not started again, because its node had run it before; only the state of that run is known"
+"""The `error` of a result that a node has recalled for a store that went back to older data. Leaders recognize such
+results by this text."""
+
+
 class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """One execution. Times in ns since the epoch.
 
@@ -310,6 +316,11 @@ class Execution(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     @property
     def success(self) -> bool:
         return self.state is State.SUCCESS
+
+    @property
+    def recalled(self) -> bool:
+        """Whether its result had been recorded before, and its node has only recalled the state."""
+        return self.error.startswith(RECALLED)
 
     @property
     def unsent(self) -> bool:

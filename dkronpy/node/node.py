@@ -359,8 +359,10 @@ class Node:
                 for order in orders:
                     if spool != self.spool:
                         self._send(Rejected(order.key, "the order is for another spool"))
-                    elif order.key not in self._executions:  # the leader learns about a known one from its events
+                    elif (known := self._executions.get(order.key)) is None:
                         self._admit(order)
+                    else:
+                        self._report_again(order.key, known)
             case Kill(key, force):
                 if key in self._checks:
                     self._checks.pop(key).cancel()
@@ -382,6 +384,14 @@ class Node:
                 self._answering.receive(message)
             case Attach():
                 raise ValueError("call attach() to start a session")
+
+    def _report_again(self, key: Key, execution: ExecutionReport) -> None:
+        """Answer an order for an execution that is here already. If the leader's store has gone back to older data, it
+        has ignored the reports that came before it decided the execution again."""
+        if execution.ended is not None:
+            self._send(execution.ended)
+        elif execution.started is not None:
+            self._send(Started(key, execution.started))
 
     # ---- from the leader to the runner
 

@@ -39,6 +39,8 @@ MAX_MET: Final = 20
 
 def remember_dependents(board: Board, run: Run, *, success: bool) -> None:
     """Record which dependent jobs have to learn how this run ended."""
+    if all(execution.recalled for execution in run.last_attempts()):
+        return  # they learned it before the store went back to older data, and would run a second time
     names = sorted(board.dependents.get(run.job, ()))
     run.dependents = tuple(name for name in names if _must_learn(board.current(name), run.job, success))
     if run.dependents:

@@ -98,7 +98,7 @@ class Reporter:
         job = self._board.job_of(execution)
         if run is None or job is None or not execution.state.ran or execution.key in run.reports_sent:
             return False
-        if self._board.from_backup(execution.fire):
+        if self._board.from_backup(execution.fire) or execution.recalled:
             return False
         told = tuple(told_at_end(settings, job))
         if told and run.retried(execution):

@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 
 from dkronpy.model.common_cause import common_cause
-from dkronpy.model.execution import State
+from dkronpy.model.execution import RECALLED, State
 from dkronpy.model.executors import HostedConfig, parse
 from dkronpy.model.http import HttpConfig
 from dkronpy.model.options import ConfigError
@@ -113,17 +113,23 @@ class Executions:
         return text
 
     async def start(self, orders: Sequence[Order]) -> list[tuple[Key, str]]:
-        """Accept orders durably, and start them soon after. Returns the rejected ones, with the reason."""
+        """Accept orders durably, and start them soon after. Returns the rejected ones, with the reason.
+
+        A leader whose store has gone back to older data may order an execution that has ended. It gets the result
+        again, or as much as is left of it."""
         rejected: list[tuple[Key, str]] = []
         fresh: dict[str, LocalExecution] = {}
         for order in orders:
             name = spool_name(order.key)
             if name in self._executions or name in fresh:
                 rejected.append((order.key, KNOWN))
+                if name in self._executions and (ended := self._executions[name].ended) is not None:
+                    self._emit(ended)
             elif name in self._elsewhere:
                 rejected.append((order.key, "an earlier runner has started it already"))
-            elif name in self._memory:
-                rejected.append((order.key, "it has ended already"))
+            elif (state := self._memory.state(name)) is not None:
+                rejected.append((order.key, KNOWN))
+                self._emit(Ended(order.key, state, None, time.time_ns(), error=RECALLED))
             else:
                 fresh[name] = self._accept(name, order)
         room = ROOM_FOR_END * (len(self._executions) + len(fresh))
@@ -166,7 +172,7 @@ class Executions:
             if execution is not None and execution.finished is not None
         ]
         now = time.time_ns()
-        self._memory.add((execution.id for execution in done), now)
+        self._memory.add({each.id: each.finished.ended.state for each in done if each.finished is not None}, now)
         self._record(Acked(now, [execution.id for execution in done]))
         self.save()
         for execution in done:

@@ -19,7 +19,7 @@ import os
 import zlib
 from array import array
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import BinaryIO, Final, TypeAlias
@@ -37,6 +37,8 @@ _HEADER: Final = b"dkron-runner 1\n\0"
 _STEP: Final = 1 << 20  # bytes that are allocated at a time
 _COMPACT: Final = 4 << 20  # bytes; smaller journals aren't worth compacting
 _FRAME: Final = 8
+_STATE_BITS: Final = {State.SUCCESS: 1, State.FAILED: 2, State.TIMED_OUT: 3, State.KILLED: 4}
+"""The bits in which the fingerprint of an execution's state differs from that of its id. Journals contain them."""
 
 ROOM_FOR_END: Final = 4096
 """Bytes reserved for the records that follow an `Accepted`: enough for a key and two errors of `LONGEST_ERROR`."""
@@ -119,8 +121,8 @@ class Acked(msgspec.Struct, frozen=True, tag="acked", array_like=True):
 
 
 class Remembered(msgspec.Struct, frozen=True, tag="remembered", array_like=True):
-    """Sorted fingerprints of acknowledged executions, 8 bytes each in the machine's byte order. The newest was
-    acknowledged at `newest` (ns)."""
+    """Sorted fingerprints of acknowledged executions and their states, 8 bytes each in the machine's byte order. The
+    newest was acknowledged at `newest` (ns)."""
 
     newest: int
     prints: bytes
@@ -255,10 +257,10 @@ def read(path: Path) -> Iterator[Record]:
 
 
 class Memory:
-    """Remembers the executions that were acknowledged in the last `keep` ns or longer, in 8 bytes each.
+    """Remembers the executions that were acknowledged in the last `keep` ns or longer, in 16 bytes each.
 
     It keeps the first 64 bits of their ids, which are hashes. With a million remembered, one in 10^13 new executions is
-    mistaken for a known one.
+    mistaken for a known one. The state is a second fingerprint, so that the releases that keep none can read the first.
     """
 
     def __init__(self, keep: int) -> None:
@@ -267,9 +269,11 @@ class Memory:
         self._newest = 0
         self._old: list[tuple[int, array[int]]] = []
 
-    def add(self, ids: Iterable[str], at: int) -> None:
-        """Remember `ids`, acknowledged at `at` (ns), and forget old ones."""
-        self._recent.update(map(_fingerprint, ids))
+    def add(self, states: Mapping[str, State], at: int) -> None:
+        """Remember how the executions with these ids have ended, acknowledged at `at` (ns), and forget old ones."""
+        for name, state in states.items():
+            fingerprint = _fingerprint(name)
+            self._recent.update((fingerprint, fingerprint ^ _STATE_BITS.get(state, 0)))
         self._newest = max(self._newest, at)
         if len(self._recent) >= 1 << 16:
             self._old.append((self._newest, array("Q", sorted(self._recent))))
@@ -287,8 +291,14 @@ class Memory:
         if self._recent:
             yield Remembered(self._newest, array("Q", sorted(self._recent)).tobytes())
 
-    def __contains__(self, name: str) -> bool:
-        wanted = _fingerprint(name)
+    def state(self, name: str) -> State | None:
+        """Return how an execution has ended: `lost` if only its id is known, and None if not even that."""
+        fingerprint = _fingerprint(name)
+        if not self._has(fingerprint):
+            return None
+        return next((state for state, bits in _STATE_BITS.items() if self._has(fingerprint ^ bits)), State.LOST)
+
+    def _has(self, wanted: int) -> bool:
         if wanted in self._recent:
             return True
         for _, prints in self._old:

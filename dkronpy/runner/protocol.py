@@ -33,8 +33,8 @@ LONGEST: Final = 256 << 20
 """The most bytes in a message."""
 
 KNOWN: Final = "known already: it was started, and nothing starts twice"
-"""The reason for rejecting an order for an unacknowledged execution. The execution continues, and its events report the
-result. Agents compare this text, so it can't change."""
+"""The reason for rejecting an order for an execution that has started before. Its events report the result. Agents
+compare this text, so it can't change."""
 
 TOLD_TO_END: Final = "the runner was told to end: send it to its successor"
 """The reason for rejecting an order if the runner only finishes the executions it has. Agents and later runners compare

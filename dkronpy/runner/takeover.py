@@ -12,9 +12,10 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from dkronpy.model.execution import State
 from dkronpy.model.order import Order
 from dkronpy.runner import journal
-from dkronpy.runner.journal import ROOM_FOR_END, Accepted, Acked, Journal, Memory, Opened, Record, Remembered
+from dkronpy.runner.journal import ROOM_FOR_END, Accepted, Acked, Finished, Journal, Memory, Opened, Record, Remembered
 from dkronpy.runner.protocol import TOLD_TO_END, Connection
 from dkronpy.runner.slots import Slot, add, slots
 
@@ -30,6 +31,11 @@ class ReplayedExecution:
         self.accepted = accepted
         self.boot = boot
         self.later: list[Record] = []
+
+    @property
+    def state(self) -> State:
+        """How it has ended; `lost` if no record says so."""
+        return next((record.ended.state for record in self.later if isinstance(record, Finished)), State.LOST)
 
 
 def unacknowledged(records: Iterable[Record], memory: Memory) -> dict[str, ReplayedExecution]:
@@ -47,7 +53,8 @@ def unacknowledged(records: Iterable[Record], memory: Memory) -> dict[str, Repla
             case Accepted():
                 executions.setdefault(record.id, ReplayedExecution(record, boot))
             case Acked():
-                memory.add(record.ids, record.at)
+                states = {name: executions[name].state if name in executions else State.LOST for name in record.ids}
+                memory.add(states, record.at)
                 acknowledged.update(record.ids)
             case Remembered():
                 memory.restore(record)

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Callable
 from itertools import pairwise
 from pathlib import Path
+from typing import Any
 
 import pytest
 
 from dkronpy.backup.file import Run, read
+from dkronpy.model.execution import RECALLED
 from tests.conftest import sample
 from tests.support.etcd import Etcd
 from tests.support.forked import dkron
@@ -87,6 +90,36 @@ def test_backing_up_an_embedded_store_in_use(agent: Agent, make_agent: Callable[
     found = groups()
     assert before <= set(found)
     assert {after - before for before, after in pairwise(found)} == {1}
+
+
+def test_runs_since_the_backup_keep_their_state_and_nothing_follows_twice(
+    agent: Agent, witness: Witness, tmp_path: Path
+) -> None:
+    file = tmp_path / "backup"
+    agent.job("tick", witness.note(), schedule="@every 1s", catchup={"window": "1h", "policy": "all"}, retries=1)
+    agent.job("child", "true", parent_job="tick")
+    dkron("backup", str(file), f"--data-dir={agent.data}")
+    before = len(fires(witness))
+    until(lambda: len(fires(witness)) >= before + 3, 60, "the job runs")
+    assert agent.terminate() == 0
+    dkron("restore", str(file), "--overwrite", f"--data-dir={agent.data}")
+    restored = time.time()
+    agent.start()
+    until(lambda: fires(witness)[-1] > restored + 1, 60, "the job continues")
+
+    found = fires(witness)
+    assert {after - before for before, after in pairwise(found)} == {1}, "a fire was missed or ran twice"
+    runs = until(lambda: ended_up_to(agent, found[-1]), 30, "these runs end")
+    assert {run["state"] for run in runs} == {"success"}
+    recalled = {f"tick/{run['group']}" for run in runs if run["error"] == RECALLED}
+    assert recalled
+    assert recalled.isdisjoint(run["triggered_by"] for run in agent.executions("child"))
+
+
+def ended_up_to(agent: Agent, second: int) -> list[dict[str, Any]]:
+    """Return the executions of the ticking job up to this second, once all of them have ended."""
+    runs = [run for run in agent.executions("tick") if run["group"] // SECOND <= second]
+    return [] if any(run["state"] in ("dispatched", "running") for run in runs) else runs
 
 
 def test_trying_out_a_backup(agent: Agent, make_agent: Callable[..., Agent], witness: Witness, tmp_path: Path) -> None:

@@ -22,7 +22,7 @@ from dkronpy.history.contract import (
     decode_cursor,
     encode_cursor,
 )
-from dkronpy.history.rules import covers, deleted, excess, merged, outcome, replaces
+from dkronpy.history.rules import covers, deleted, excess, keeps, merged, outcome
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Mapping, Sequence
@@ -248,7 +248,7 @@ class MemoryHistory(History):
 
     def _record(self, new: Execution) -> None:
         old = self._executions.get(new.key)
-        if old and (not replaces(new.state, old.state) or covers(old, new)):
+        if old and keeps(old, new):
             return
         if not old and not new.state.ran and new.group <= self._merge_limits.get(new.job, -1):
             before = [known for known in self._of(new.job) if known.state is new.state and known.group < new.group]

@@ -10,7 +10,7 @@ import pytest
 
 from dkronpy.history.contract import DayCount, History, Query, decode_cursor
 from dkronpy.history.rules import ENDED
-from dkronpy.model.execution import Execution, State, Trigger
+from dkronpy.model.execution import RECALLED, Execution, State, Trigger
 from tests.integration.history.conftest import DAY, SECOND, T0, idle, piece, ran
 
 FULL_RECORD = Execution(
@@ -82,6 +82,14 @@ async def test_the_key_has_four_parts(history: History) -> None:
         assert await history.get(*execution.key) == execution
     assert await history.get("a", T0, 3, "n1") is None
     assert await history.get("b", T0, 1, "n1") is None
+
+
+async def test_a_recalled_result_replaces_a_loss_but_not_the_whole_result(history: History) -> None:
+    whole, lost = ran("whole", T0, State.SUCCESS), ran("lost", T0, State.LOST)
+    await history.write([whole, lost], [])
+    recalled = [ran(job, T0, State.SUCCESS, error=RECALLED) for job in ("whole", "lost")]
+    await history.write(recalled, [])
+    assert [await history.get(*each.key) for each in recalled] == [whole, recalled[1]]
 
 
 async def test_a_final_state_is_not_replaced_by_an_earlier_one(history: History) -> None:

@@ -15,7 +15,7 @@ import pytest
 
 from dkronpy.leader.connections import LocalSession, keep_local_session
 from dkronpy.leader.sessions import Session
-from dkronpy.model.execution import State
+from dkronpy.model.execution import RECALLED, State
 from dkronpy.model.options import Description
 from dkronpy.model.order import (
     START_LEASE,
@@ -292,17 +292,21 @@ async def test_an_order_that_a_full_spool_rejects_names_the_disk(
     assert cast("Ended", ended).declined
 
 
-async def test_an_order_that_has_run_before_is_not_declined(node: Node, clock: Clock) -> None:
+async def test_an_order_that_has_run_before_gets_what_is_known_of_its_result(node: Node, clock: Clock) -> None:
     messages: list[ToLeader] = []
     node.attach(Attach("session", 1, "s1"), messages.append, lambda: None)
     node.receive(LeaseGrant(clock.now))
     node.receive(Orders(node.spool, (order(1),)))
-    await received(messages, Ended)
+    (first,) = await received(messages, Ended)
+    node.receive(Orders(node.spool, (order(1),)))
+    assert await received(messages, Ended, 2) == [first, first]
     node.receive(ResultsStored((order(1).key,)))
     await eventually(lambda: not node._acks)
     node.receive(Orders(node.spool, (order(1),)))
-    again = cast("Ended", (await received(messages, Ended, 2))[1])
-    assert (again.error, again.declined) == ("it has ended already", False)
+    again = cast("Ended", (await received(messages, Ended, 3))[2])
+    assert (again.state, again.error, again.declined) == (State.SUCCESS, RECALLED, False)
+    node.receive(ResultsStored((order(1).key,)))
+    assert not node._executions
 
 
 async def test_a_node_without_a_runner_says_so_in_a_new_session(node: Node, tmp_path: Path) -> None:

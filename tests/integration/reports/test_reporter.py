@@ -12,7 +12,7 @@ import pytest
 
 from dkronpy.catalog.output_feed import OutputFeed
 from dkronpy.config import Settings
-from dkronpy.model.execution import Execution, OutputChunk, State
+from dkronpy.model.execution import RECALLED, Execution, OutputChunk, State
 from dkronpy.model.job import Job
 from dkronpy.model.notification import Notify
 from dkronpy.model.order import Started
@@ -142,6 +142,13 @@ async def test_what_did_not_run_is_not_reported(web):
     bench = Bench([missed], **hook(web))
     bench.reporter.add([missed])
     assert list(bench.reported) == [missed]
+
+
+async def test_a_recalled_result_is_not_reported_again(web):
+    recalled = ended(error=RECALLED)
+    bench = Bench([recalled], **hook(web))
+    bench.reporter.add([recalled])
+    assert list(bench.reported) == [recalled]
 
 
 async def test_nothing_is_reported_twice(web):

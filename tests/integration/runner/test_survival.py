@@ -13,7 +13,7 @@ from pathlib import Path
 import psutil
 import pytest
 
-from dkronpy.model.execution import State
+from dkronpy.model.execution import RECALLED, State
 from dkronpy.model.order import Ended, Grown, Started
 from dkronpy.node.runner_client import RunnerClient
 from dkronpy.runner.journal import Journal, Spawned
@@ -164,6 +164,23 @@ async def test_an_execution_never_starts_twice(agent: Agent):
     assert agent.runner.known == ()
     assert spec.key in await agent.runner.start([spec])
     assert counter.read_text() == "x\n"
+
+
+async def test_an_order_for_an_execution_that_has_ended_gets_its_result_again(agent: Agent):
+    async def answer() -> Ended:
+        before = len(agent.heard(Ended, spec.key))
+        await agent.runner.start([spec])
+        await agent.until(lambda: agent.heard(Ended, spec.key)[before:])
+        return agent.heard(Ended, spec.key)[-1]
+
+    spec = agent.order("exit 3")
+    first = await answer()
+    assert await answer() == first
+    await agent.runner.ack([spec.key])
+    await agent.kill_runner()
+    await agent.connect()
+    recalled = await answer()
+    assert (recalled.state, recalled.error) == (State.FAILED, RECALLED)
 
 
 async def test_an_unrecorded_process_is_found_by_its_mark(agent: Agent):

@@ -266,15 +266,17 @@ def test_a_failed_compaction_keeps_the_journal(path: Path, monkeypatch: pytest.M
 def test_the_memory_knows_recent_executions_and_forgets_old_ones():
     memory = Memory(keep=100)
     first = [spool_name(("job", number, 1, "node")) for number in range(70_000)]
-    memory.add(first, 1000)
-    later = [spool_name(("job", number, 2, "node")) for number in range(10)]
+    memory.add(dict.fromkeys(first, State.SUCCESS), 1000)
+    states = (State.SUCCESS, State.FAILED, State.TIMED_OUT, State.KILLED, State.LOST)
+    later = {spool_name(("job", number, 2, "node")): state for number, state in enumerate(states)}
     memory.add(later, 1050)
     restored = Memory(keep=100)
     for record in memory.records():
         restored.restore(record)
     for known in (memory, restored):
-        assert all(run in known for run in first[::1000] + later)
-        assert spool_name(("job", 1, 3, "node")) not in known
-    memory.add([], 1101)
-    assert not any(run in memory for run in first[::1000])
-    assert all(run in memory for run in later)
+        assert {known.state(run) for run in first[::1000]} == {State.SUCCESS}
+        assert {run: known.state(run) for run in later} == later
+        assert known.state(spool_name(("job", 1, 3, "node"))) is None
+    memory.add({}, 1101)
+    assert {memory.state(run) for run in first[::1000]} == {None}
+    assert {run: memory.state(run) for run in later} == later

@@ -6,6 +6,7 @@ import itertools
 
 import pytest
 
+from dkronpy.model.execution import State
 from dkronpy.runner.journal import Accepted, Acked, Memory, Opened, Record, Spawned
 from dkronpy.runner.takeover import unacknowledged
 
@@ -30,4 +31,4 @@ def test_acknowledgements_hold_in_any_order_of_the_journals(journals: tuple[list
         THREE.id: (THREE, "b"),
     }
     assert set(found[THREE.id].later) == {Spawned(THREE.id, 5)}
-    assert [run.id in memory for run in (ONE, TWO, THREE)] == [True, False, False]
+    assert [memory.state(run.id) for run in (ONE, TWO, THREE)] == [State.LOST, None, None]
