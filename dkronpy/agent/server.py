@@ -313,7 +313,8 @@ class Server:
             self._term.leader.copy_counters(job, state)
 
     def _node_offsets(self) -> Mapping[str, float]:
-        return {} if self._term is None else self._term.clocks.offsets
+        """Return how far (seconds) each node's clock is ahead. Only the leader keeps comparing them."""
+        return self._term.clocks.offsets if self._term is not None and self.leading() else {}
 
     # ---- the cluster, for the API
 

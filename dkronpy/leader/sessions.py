@@ -43,6 +43,7 @@ from dkronpy.model.units import SECOND
 from dkronpy.planning.step import Dispatch, Inbox
 from dkronpy.rpc.channel import Keys, Offset
 from dkronpy.rpc.dialer import Dialer
+from dkronpy.tasks import needed
 
 log = logging.getLogger(__name__)
 
@@ -53,6 +54,11 @@ WRONG = 2 * SECOND
 """By how much (ns) a node's clock may be off."""
 INTERVAL = 30.0
 """Seconds between two comparisons with a node."""
+INTERVAL_IF_WRONG = 2.0
+"""The same while its clock seems wrong. Once that is set, the warning is false and the correction of times does
+harm."""
+PAUSE = 0.03
+"""The fewest seconds between the comparisons of a round."""
 
 
 class NodeClocks:
@@ -64,17 +70,30 @@ class NodeClocks:
 
     async def run(self, dialer: Dialer, name: str, keys: Keys, members: Callable[[], Sequence[Member]]) -> None:
         """Compare the clocks of all nodes except `name`, which is this one, until cancelled."""
-        while True:
-            others = [member for member in members() if member.alive and member.name != name]
-            for gone in self.offsets.keys() - {member.name for member in others}:
+
+        def others() -> list[Member]:
+            alive = [member for member in members() if member.alive and member.name != name]
+            for gone in self.offsets.keys() - {member.name for member in alive}:
                 del self.offsets[gone]
                 self._wrong.pop(gone, None)
-            for member in others:
-                if (offset := await measure(dialer, name, keys, member)) is not None:
-                    self.measured(member.name, offset)
-                await asyncio.sleep(INTERVAL / len(others))
-            if not others:
-                await asyncio.sleep(INTERVAL)
+            return alive
+
+        def wrong() -> list[Member]:
+            return [member for member in others() if abs(self.offsets.get(member.name, 0)) * SECOND > WRONG]
+
+        async def compare(chosen: Callable[[], Sequence[Member]], interval: float) -> None:
+            while True:
+                nodes = chosen()
+                for member in nodes:
+                    if (offset := await measure(dialer, name, keys, member)) is not None:
+                        self.measured(member.name, offset)
+                    await asyncio.sleep(max(interval / len(nodes), PAUSE))
+                if not nodes:
+                    await asyncio.sleep(interval)
+
+        async with asyncio.TaskGroup() as group:
+            needed(group, compare(wrong, INTERVAL_IF_WRONG), "the comparison of wrong clocks")
+            await compare(others, INTERVAL)
 
     def measured(self, node: str, offset: Offset) -> None:
         """Record the result of a comparison. Log once when a clock is wrong, and once when it is right again."""

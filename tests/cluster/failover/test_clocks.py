@@ -87,7 +87,14 @@ def test_a_wrong_agent_clock_is_reported_and_its_run_times_are_corrected(clocked
         return [found for found in leader.executions(f"job={name}") if found["state"] == "success"]
 
     started = parse_rfc3339(until(ran, 60, f"a run on {agent.name}")[0]["started_at"])
-    set_clock(agent, 0)
     assert abs(started / SECOND - time.time()) < 120
     logs = [(server.folder / "log").read_text() for server in clocked.servers]
     assert any("a node's clock is 300 s ahead of this server's" in log for log in logs)
+
+    def warned() -> bool:
+        return any(f"The clock of the node {agent.name}" in server.problems() for server in clocked.servers)
+
+    until(warned, 60, "the leader warns")
+    leader_ahead(clocked, random.Random(0))  # the former leader must not keep its warning
+    set_clock(agent, 0)
+    until(lambda: not warned(), 60, "no server warns any more")

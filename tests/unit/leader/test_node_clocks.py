@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
+from typing import Any
+from unittest.mock import Mock, patch
+
 import pytest
 
-from dkronpy.leader.sessions import NodeClocks
+from dkronpy.leader.sessions import INTERVAL_IF_WRONG, NodeClocks
 from dkronpy.model.execution import State
+from dkronpy.model.member import Member
 from dkronpy.model.order import Ended, ExecutionStatus, Inventory, LeaseRequest, Started
 from dkronpy.model.units import SECOND
 from dkronpy.rpc.channel import Offset
+from tests.support.virtual_time import on_virtual_clocks
 
 KEY = ("job", 1, 1, "n1")
 MINUTE = 60 * SECOND
@@ -22,6 +28,28 @@ def test_logs_when_a_clock_becomes_wrong_and_right_again(caplog: pytest.LogCaptu
     assert [(record.levelname, record.peer) for record in caplog.records] == [("WARNING", "n1"), ("INFO", "n1")]  # type: ignore[attr-defined]
     assert "300 s ahead of" in caplog.messages[0]
     assert clocks.offsets == {"n1": 0.0}
+
+
+@on_virtual_clocks
+async def test_a_wrong_clock_is_compared_again_soon() -> None:
+    ahead = {"n1": MINUTE, "n2": 0}
+    asked: list[str] = []
+
+    async def measure(*arguments: Any) -> Offset:
+        asked.append(arguments[-1].name)
+        return Offset(ahead[asked[-1]], 0)
+
+    clocks, nodes = NodeClocks(), [Member(name, name, 1, {}) for name in ahead]
+    with patch("dkronpy.leader.sessions.measure", measure):
+        comparing = asyncio.create_task(clocks.run(Mock(), "s1", tuple, lambda: nodes))
+        await asyncio.sleep(20)
+        assert clocks.offsets == {"n1": 60, "n2": 0}
+        ahead["n1"] = 0
+        await asyncio.sleep(INTERVAL_IF_WRONG + 1)
+        comparing.cancel()
+    assert clocks.offsets == {"n1": 0, "n2": 0}
+    assert clocks.corrected("n1", Started(KEY, 5)) == Started(KEY, 5)
+    assert asked.count("n2") == 1
 
 
 def test_ignores_slow_answers() -> None:
