@@ -317,6 +317,8 @@ class Leadership:
         finally:
             self._term = None
             self.epoch = 0
+            if self._election is None:  # it has renewed no lease, which must not count as expired if its store grows
+                self._claims.saw(time.monotonic())
         return await self._outbid(epoch, seen) if seen else None
 
     async def _catch_up(self, epoch: Versioned[Epoch]) -> None:

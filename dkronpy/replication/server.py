@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AsyncExitStack, suppress
 from dataclasses import dataclass
@@ -57,6 +58,8 @@ STEPPING_OUT: Final = 5.0
 """Seconds that a server has to give up its seat when it stops."""
 LOCKING_OUT: Final = 20.0
 """Seconds to wait until the members have restarted their etcd without a removed key. Clients wait for 30."""
+PROGRESS: Final = 3.0
+"""Seconds between two messages about how far the store has moved."""
 _NOT_OWN_ISSUES: Final = ("store", "lead", "leader")
 """The parts whose faults a server tells otherwise, or that are those of the whole cluster."""
 
@@ -95,6 +98,8 @@ class Replication:
         self._asked = False
         """Whether a server waits for this one to start an etcd."""
         self._growth_failed = ""
+        self._growth_progress = ""
+        """How far the store has moved, if that takes a while."""
         self._stage: asyncio.Timeout | None = None
         """Expires to end the work of the current stage."""
         self._recovery: _Recovery | None = None
@@ -279,7 +284,7 @@ class Replication:
             return Denied(f"{here.name} can't share its store: {failure}")
         self._asked = True
         here.wake()
-        return NotYet(f"{here.name} moves its store to etcd")
+        return NotYet(f"{here.name} moves its store to etcd{self._growth_progress}")
 
     # ---- the stages
 
@@ -440,7 +445,7 @@ class Replication:
             if self._neighbours.history is not None:
                 await self._neighbours.history.end()
         finally:
-            self._asked = False
+            self._asked, self._growth_progress = False, ""
 
     async def _grow(self) -> None:
         """Move the store to a new etcd, of which this server is the only member."""
@@ -454,15 +459,24 @@ class Replication:
         await etcd.start(program, grown, new=True)
         await etcd.leading()
         seats = await etcd.client.seats(agreed=True)
+        told = time.monotonic()
+
+        def tell(copied: int) -> None:
+            nonlocal told
+            if time.monotonic() - told >= PROGRESS:
+                told, self._growth_progress = time.monotonic(), f": {copied:,} records so far, and runs start meanwhile"
+                log.info("moving the store to etcd%s", self._growth_progress)
+
         async with AsyncExitStack() as undo:
             store = await etcd.client.open_store()
             undo.push_async_callback(store.close)
-            async with here.store.copied_to(store):
+            async with here.store.copied_to(store, tell):
                 if history is not None:
                     await history.begin(grown.era)
                 here.record(replace(grown, seat=seats[0].id, settled=True, seats=seats))
                 before = self._use(store)
                 undo.pop_all()
+        log.info("the store has moved to etcd: fires wait until this server has read it again, and are then caught up")
         here.snapshot = 0
         if before is not None:
             await before.close()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncGenerator, Iterable, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
 from typing import Final
 
@@ -111,9 +111,10 @@ class MovableStore(Store):
         return self._store, self._base
 
     @asynccontextmanager
-    async def copied_to(self, target: Store) -> AsyncGenerator[None]:
+    async def copied_to(self, target: Store, progress: Callable[[int], None]) -> AsyncGenerator[None]:
         """Copy all keys from SQLite to an empty store. Commits go on meanwhile, and only wait during the last step and
-        the block, in which both stores have the same content. Raises StoreError."""
+        the block, in which both stores have the same content. `progress` gets the number of keys so far, page by page.
+        Raises StoreError."""
         source, _ = await self._current()
         changed: dict[str, bytes | None] = {}
 
@@ -132,10 +133,14 @@ class MovableStore(Store):
         page = await source.list("")
         following = asyncio.create_task(follow(page.revision))
         try:
-            await write_all(target, [(entry.key, entry.value) for entry in page.entries])
-            while page.more:
-                page = await source.list("", after=page.entries[-1].key)
+            copied = 0
+            while True:
                 await write_all(target, [(entry.key, entry.value) for entry in page.entries])
+                copied += len(page.entries)
+                progress(copied)
+                if not page.more:
+                    break
+                page = await source.list("", after=page.entries[-1].key)
             await copy_changes()
             self._writable.clear()
             await source.commit([], [Put(_MARK, b"")])  # SQLite commits in order, so all others are before this one

@@ -38,7 +38,7 @@ async def content(store):
 async def test_no_commit_is_lost_during_the_move(store, files):
     expected = {f"old/{number}": b"old" for number in range(2500)}
     await write_all(store, expected.items())
-    moved, before = asyncio.Event(), len(expected)
+    moved, before, progress = asyncio.Event(), len(expected), []
 
     async def write(name, number):
         while not moved.is_set():
@@ -50,9 +50,10 @@ async def test_no_commit_is_lost_during_the_move(store, files):
     async with asyncio.TaskGroup() as group:
         for start in range(3):
             group.create_task(write(f"writer{start}", start))
-        async with store.copied_to(files[1]):
+        async with store.copied_to(files[1], progress.append):
             store.place(files[1], GROWN)
         moved.set()
+    assert progress[:2] == [1000, 2000]
     assert await content(store) == expected
     assert sum(key.startswith("old/") for key in expected) < before
 
@@ -61,7 +62,7 @@ async def test_revisions_grow_and_old_ones_do_not_hold(store, files):
     await store.commit([], [Put("a", b"0")])
     old = await store.commit([], [Put("a", b"1")])
     watch = store.watch("", old)
-    async with store.copied_to(files[1]):
+    async with store.copied_to(files[1], lambda _: None):
         store.place(files[1], GROWN)
     with pytest.raises(Compacted):
         await anext(watch)
@@ -79,7 +80,7 @@ async def test_commits_go_on_after_a_move_has_failed(store, files):
     await store.commit([], [Put("a", b"1")])
     await files[1].close()
     with pytest.raises(Unavailable):
-        async with store.copied_to(files[1]):
+        async with store.copied_to(files[1], lambda _: None):
             pytest.fail("the copy can't be complete")
     await store.commit([], [Put("a", b"2")])
     assert await content(store) == {"a": b"2"}
