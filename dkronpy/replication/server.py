@@ -476,7 +476,7 @@ class Replication:
                 here.record(replace(grown, seat=seats[0].id, settled=True, seats=seats))
                 before = self._use(store)
                 undo.pop_all()
-        log.info("the store has moved to etcd: fires wait until this server has read it again, and are then caught up")
+        log.info("the store has moved to etcd: fires wait until this server has read it again")
         here.snapshot = 0
         if before is not None:
             await before.close()
