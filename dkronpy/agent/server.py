@@ -45,7 +45,6 @@ from dkronpy.leader.term import LeaderTerm
 from dkronpy.leader.upkeep import AuditKeeper, index_outputs, output_limit, prune
 from dkronpy.metrics import Metrics
 from dkronpy.metrics.gauges import ClusterGauges, JobDirectoryGauges
-from dkronpy.model.job import JobState
 from dkronpy.model.member import Member, with_limits
 from dkronpy.model.processors import is_known
 from dkronpy.model.records import Epoch, SourceState
@@ -140,7 +139,7 @@ class Server:
             None if self._activity_log is None else self._activity_log.add,
         )
         self._zone = ZoneKeeper(at_start.node_name, self.mirror, catalog.zones, members)
-        copier = Copier(self._store, self.mirror, self._cluster_time, sealing, self._copy_counters)
+        copier = Copier(self._store, self.mirror, self._cluster_time, sealing)
         try:
             self._liaison = Liaison(at_start, catalog, copier, lambda: self.limited(self._members()), self.leading)
         except ValueError as error:
@@ -301,16 +300,13 @@ class Server:
             compare_clock=self._check_clock,
             find_role=self._liaison.find_role,
             suspected=self._suspected,
+            from_other=self._liaison.from_other,
         )
         store = None if self.replication is None else self.replication.here.membership.store_id
         self._term = LeaderTerm(
             resources, epoch, self._node, self._dialer, self._rpc_keys, self._changed, self._mover.lead, store
         )
         return self._term
-
-    def _copy_counters(self, job: str, state: JobState) -> None:
-        if self._term is not None and self._term.leader is not None:
-            self._term.leader.copy_counters(job, state)
 
     def _node_offsets(self) -> Mapping[str, float]:
         """Return how far (seconds) each node's clock is ahead. Only the leader keeps comparing them."""

@@ -15,9 +15,9 @@ from dkronpy.api.answers import Problem, answer, invalid
 from dkronpy.api.context import Context, Services
 from dkronpy.api.requests import present, read_body, subject_of
 from dkronpy.api.shapes import Timestamp, time_or_null
-from dkronpy.catalog.standby import changed_records
+from dkronpy.catalog.standby import bulletin
 from dkronpy.model.access import Need
-from dkronpy.model.standby import Bulletin, Inquiry, Pairing, Promotion, Stance
+from dkronpy.model.standby import Inquiry, Pairing, Promotion
 from dkronpy.model.units import format_duration
 
 WAIT: Final = 25.0
@@ -29,7 +29,7 @@ _COPIED: Final = frozenset([
     "pause", "unpause",
 ])  # fmt: skip
 """The subjects of paths under which requests change what a standby copies, or start runs."""
-_LOCAL: Final = re.compile(r"/executions|/records/|^DELETE .*/backfill$")
+_LOCAL: Final = re.compile(r"/executions|/records/")
 """Requests among those that only concern runs of this cluster."""
 
 
@@ -39,7 +39,7 @@ def check_writable(request: web.Request, services: Services) -> None:
     if not services.mirror.dormant or resource is None:
         return
     path = resource.canonical
-    if subject_of(path) in _COPIED and not _LOCAL.search(f"{request.method} {path}"):
+    if subject_of(path) in _COPIED and not _LOCAL.search(path):
         other = next(iter(services.settings().standby_of), "the other one")
         raise Problem(409, f"this cluster stands by: send that to {other}, or take over with dkron standby promote")
 
@@ -133,21 +133,7 @@ class StandbyRoutes:
         if mirror.pairing is None and self._services.settings().standby_of:
             raise Problem(503, "its leader has yet to find out whether it stands by", headers={"Retry-After": "1"})
         await self._pairings.meet(inquiry.stance)
-        mine, after = self._mine, inquiry.after
-        if after is not None and after > mirror.revision:  # this server lags, or the store was restored
-            after = 0
-        records, total = (dict[str, str](), 0) if after is None else changed_records(mirror, after)
-        bulletin = Bulletin(
-            Stance.of(mine),
-            stopped=mine.standby and not mine.pending,
-            decided=mine.position(None if mirror.cursor is None else mirror.cursor.value),
-            now=self._services.now(),
-            revision=mirror.revision,
-            records=records,
-            whole=after == 0,
-            total=total,
-        )
-        return answer(request, bulletin)
+        return answer(request, bulletin(mirror, self._mine, inquiry.after, self._services.now()))
 
     async def _settled(self) -> None:
         """Wait for the leader. If it takes too long, the response says that the switch is still going on."""

@@ -43,7 +43,7 @@ from dkronpy.model.records import (
 )
 from dkronpy.model.saved_view import ViewRecord
 from dkronpy.model.silence import Silence
-from dkronpy.model.standby import Pairing
+from dkronpy.model.standby import Deletion, Pairing
 from dkronpy.model.takeover import Takeover
 from dkronpy.model.told import Absences
 from dkronpy.model.untagged import Growth
@@ -193,6 +193,8 @@ class Keys:
         self.cursor = Single(root, "cursor", Cursor)
         self.pause = Single(root, "pause", Pause)
         self.pairing = Single(root, "standby", Pairing)
+        self.deletion = Quoted(root, "deletions", Deletion)
+        """By the key of the deleted record, without the keyspace."""
         self.settings = Single(root, "settings", ClusterSettings)
         self.zone = Single(root, "timezone", ClusterZone)
         self.link = Labelled(root, "links", Link)
@@ -224,6 +226,8 @@ class Keys:
             kind.name: kind for kind in vars(self).values() if isinstance(kind, RecordKind)
         }
         """By the first part of their keys, in the order in which a mirror loads them."""
+        self.of_either: tuple[AnyKind, ...] = (self.channel, self.secret, self.role, self.view)
+        """The kinds that a standby copies, and of which people can also make records there."""
         self.lineage = f"{root}lineage"
         """A marker that is rewritten whenever a job gets parents or a silence is created. It guards deletions."""
         self.backup = f"{root}backup"

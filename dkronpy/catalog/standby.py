@@ -12,8 +12,9 @@ from dkronpy.catalog.keys import AnyKind, Keys, encode
 from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.writing import Writer, guard
 from dkronpy.model.activity import Action, ObjectKind
-from dkronpy.model.job import JobState
-from dkronpy.model.standby import BY, Pairing, Promotion, Stance, gives_way, stood_down, with_counters
+from dkronpy.model.job import JobState, Leftovers
+from dkronpy.model.standby import BY, Bulletin, Pairing, Promotion, Stance, gives_way, stood_down, with_shared
+from dkronpy.planning.backfills import of_backfill
 from dkronpy.store.contract import Put
 
 # ---- The record of this cluster.
@@ -78,7 +79,8 @@ def shared_kinds(keys: Keys) -> dict[str, AnyKind]:
     """Return the kinds of records that both clusters have alike, by name."""
     kinds: tuple[AnyKind, ...] = (
         *(keys.job, keys.state, keys.trigger, keys.calendar, keys.concurrency_group, keys.settings, keys.pause),
-        *(keys.channel, keys.silence, keys.secret, keys.ping, keys.link, keys.link_secret, keys.move, keys.zone),
+        *(keys.backfill, keys.silence, keys.ping, keys.link, keys.link_secret, keys.move, keys.zone, keys.deletion),
+        *keys.of_either,
     )
     return {kind.name: kind for kind in kinds}
 
@@ -91,7 +93,7 @@ def shared_records(mirror: Mirror) -> Iterator[tuple[AnyKind, Any, Versioned[Any
                 yield kind, id, record
 
 
-def changed_records(mirror: Mirror, after: int) -> tuple[dict[str, str], int]:
+def _changed_records(mirror: Mirror, after: int) -> tuple[dict[str, str], int]:
     """Return the JSON of the shared records that were written after a revision, by their key without the keyspace, and
     the number of all."""
     keys, changed, total = mirror.keys, dict[str, str](), 0
@@ -100,8 +102,42 @@ def changed_records(mirror: Mirror, after: int) -> tuple[dict[str, str], int]:
         if record.revision > after:
             value = record.value.storable if kind is keys.job else record.value
             if kind is keys.state:
-                value = with_counters(JobState(), record.value)
+                value = with_shared(JobState(), record.value)
             elif kind is keys.zone:
                 value = record.value.pinned
             changed[kind.key(id).removeprefix(keys.root)] = encode(value).decode()
     return changed, total
+
+
+# ---- What a cluster tells the other one.
+
+
+def bulletin(mirror: Mirror, mine: Pairing, after: int | None, now: int) -> Bulletin:
+    """Return the response to an inquiry that wants the records `after` a revision."""
+    if after is not None and after > mirror.revision:  # this server lags, or the store was restored
+        after = 0
+    records, total = (dict[str, str](), 0) if after is None else _changed_records(mirror, after)
+    cursor = None if mirror.cursor is None else mirror.cursor.value
+    stopped = mine.standby and not mine.pending
+    own_states = mine.standby == mine.pending  # it schedules, or its leader has yet to stop
+    return Bulletin(
+        Stance.of(mine),
+        stopped=stopped,
+        decided=mine.position(cursor),
+        now=now,
+        revision=mirror.revision,
+        records=records,
+        whole=after == 0,
+        total=total,
+        notified=cursor.notified if own_states and cursor is not None else mine.notified,
+        leftovers=_leftovers(mirror) if stopped else {},
+        backfilling=_backfilling(mirror) if stopped else (),
+    )
+
+
+def _leftovers(mirror: Mirror) -> dict[str, Leftovers]:
+    return {name: kept for name, state in mirror.states.items() if (kept := state.value.leftovers) is not None}
+
+
+def _backfilling(mirror: Mirror) -> tuple[str, ...]:
+    return tuple(sorted({execution.job for execution in mirror.in_flight() if of_backfill(execution)}))

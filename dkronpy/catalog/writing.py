@@ -16,6 +16,8 @@ from dkronpy.model.activity import MAX_DETAIL, Action, AuditEntry, ObjectKind, c
 from dkronpy.model.differences import FieldValues, differences
 from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.records import ConcurrencyGroup, Deed, Receipt
+from dkronpy.model.standby import BY, Deletion
+from dkronpy.model.units import DAY
 from dkronpy.store.contract import Conflict, Delete, Guard, Operation, Put, Store, Unavailable
 
 # ---- Errors.
@@ -80,6 +82,10 @@ class NameTaken(JobError):
     """There is another object of this name, which can't be replaced."""
 
 
+class OfOtherCluster(JobError):
+    """This cluster stands by, and the record belongs to the one that schedules."""
+
+
 class EditConflict(JobError):
     """The job is not at the revision that the caller expects."""
 
@@ -137,6 +143,12 @@ KEYED: Final = ContextVar[KeyedRequest | None]("keyed", default=None)
 """The current request, if it has such a key."""
 
 
+DELETIONS_KEPT: Final = 90 * DAY
+"""How long (ns) the other cluster of a pair may be away, and still learn of a deletion."""
+_DELETIONS_SWEPT: Final = 5
+"""The most old marks that a deletion removes."""
+
+
 class Writer:
     """Base of the classes that write records of one keyspace. `now` gives ns since the epoch. Store errors pass
     through."""
@@ -168,10 +180,29 @@ class Writer:
                     return old, new
                 continue
             operations: list[Operation] = [Delete(key) if new is None else Put(key, encode(new))]
+            if new is None and kind in self._keys.of_either:
+                operations += self._mark_deletion(key, old)
             if audit is not None:
                 operations.append(audit(old, new))
             if await self._commit([guard(key, current)], operations) is not None:
                 return old, new
+
+    def _mark_deletion(self, key: str, record: Any) -> list[Operation]:
+        """Return the operations that let the other cluster of a pair know of a deletion, and that forget old ones.
+        Raises OfOtherCluster if the record would only be copied again."""
+        if self._mirror.pairing is None:
+            return []
+        pairing, deletion, now = self._mirror.pairing.value, self._keys.deletion, self._now()
+        if pairing.dormant:
+            if record.by == BY or (pairing.by == BY and record.since <= pairing.since):
+                fix = "delete that in the other one, or take over with dkron standby promote"
+                raise OfOtherCluster("name", f"this cluster stands by: {fix}")
+            return []
+        id = key.removeprefix(self._keys.root)
+        marks = self._mirror.table(deletion).items()
+        old = [other for other, mark in marks if mark.value.at < now - DELETIONS_KEPT and other != id]
+        mark = Put(deletion(id), encode(Deletion(max(now, record.since))))
+        return [mark, *(Delete(deletion(other)) for other in old[:_DELETIONS_SWEPT])]
 
     async def _commit(
         self, guards: Sequence[Guard], operations: Sequence[Operation], deed: Deed | None = None

@@ -35,6 +35,7 @@ async def load_board(resources: Resources, epoch: int) -> Board:
     if mirror.dormant:
         content = without_fires(content)
     board = Board(content, epoch=epoch, rng=resources.rng, now=now, notify_after=resources.notify_after, in_steps=True)
+    board.from_other = resources.from_other
     unsubscribe = mirror.subscribe(later.extend)
     try:
         for number, _ in enumerate(board.loading, 1):

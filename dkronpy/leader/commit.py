@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import random
 from collections.abc import Awaitable, Callable, Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.keys import Keys, encode
@@ -17,7 +17,7 @@ from dkronpy.leader.notifier import FailureLog, Send
 from dkronpy.metrics import Metrics
 from dkronpy.model.member import Member
 from dkronpy.model.records import Cursor, Epoch
-from dkronpy.planning.step import Step
+from dkronpy.planning.step import FromOther, Step
 from dkronpy.store.contract import (
     Conflict,
     Delete,
@@ -73,6 +73,7 @@ class Resources:
     """Records whether this cluster schedules or stands by for another one. Raises Deposed."""
     suspected: Callable[[], Collection[str]] = frozenset
     """Returns the members that gossip suspects to have failed."""
+    from_other: FromOther = field(default_factory=FromOther)
 
 
 # ---- Commits steps one after the other, each guarded by the epoch and the cursor, and repeats a commit until its

@@ -21,7 +21,6 @@ from dkronpy.leader.sessions import Session, Sessions
 from dkronpy.leader.standby import must_switch
 from dkronpy.leader.upkeep import Deletion
 from dkronpy.metrics import LeaderView
-from dkronpy.model.job import JobState
 from dkronpy.model.notification import Notification
 from dkronpy.model.records import Epoch
 from dkronpy.model.units import SECOND
@@ -136,10 +135,6 @@ class Leader:
         self._stopping = True
         self._wake.set()
 
-    def copy_counters(self, job: str, state: JobState) -> None:
-        """Give a job the counters that it has in the cluster for which this one stands by."""
-        self._board.inbox.counters[job] = state
-
     async def run(self) -> None:
         """Lead until `stop`, or until another board is needed. Raises Deposed, in a group."""
         board, resources = self._board, self._resources
@@ -198,6 +193,7 @@ class Leader:
             board.members = resources.members()
             board.suspected = resources.suspected()
             board.drained = resources.mirror.drains.keys()
+            board.backfilling = () if (pairing := resources.mirror.pairing) is None else pairing.value.backfilling
             sessions = self.sessions.current()
             for node, inventory in board.inbox.inventories:
                 self._history.add_inventory(node, inventory, now)

@@ -1,7 +1,7 @@
 """The leader of a standby. Its board gets no fires, so it only finishes the runs that this cluster has decided.
 
 When the cluster's role changes, the leader loads a new board. After a takeover, its cursor is that of the other
-cluster, so the fires since then are caught up as after any outage."""
+cluster, so the fires since then are caught up as after any outage, and the messages that were due are made."""
 
 from __future__ import annotations
 
@@ -24,6 +24,7 @@ def without_fires(snapshot: Snapshot) -> Snapshot:
     """Return the store's content without anything that starts at a time."""
     return msgspec.structs.replace(
         snapshot,
+        standby=True,
         jobs={name: _unscheduled(job) for name, job in snapshot.jobs.items()},
         edits={name: [unscheduled_edit(edit) for edit in edits] for name, edits in snapshot.edits.items()},
         triggers={key: trigger for key, trigger in snapshot.triggers.items() if not trigger.planned},
@@ -46,20 +47,27 @@ def must_switch(mirror: Mirror, board: Board) -> bool:
     """Whether the role has changed, and the board has finished what belongs to the old one."""
     if mirror.pairing is None or not mirror.pairing.value.pending:
         return False
-    return not (board.backlogs or board.upcoming_edits or board.inbox.edits or board.inbox.counters)
+    copying = board.standby and board.from_other.states
+    return not (board.backlogs or board.upcoming_edits or board.inbox.edits or copying)
 
 
 async def switch(resources: Resources, epoch: Versioned[Epoch]) -> None:
     """Take up a new role, before the board is loaded. Raises Deposed."""
     mirror, keys = resources.mirror, resources.keys
     while (mine := mirror.pairing) is not None and mine.value.pending:
-        operations = [Put(keys.pairing(), encode(msgspec.structs.replace(mine.value, pending=False)))]
-        if not mine.value.standby:
+        new = msgspec.structs.replace(mine.value, pending=False)
+        old = Cursor(resources.now()) if mirror.cursor is None else mirror.cursor.value
+        operations: list[Put] = []
+        if not new.standby:
+            if resources.from_other.states:
+                return  # only the board of a standby writes them
             if not _all_adopted(mirror):
                 return  # a copy that is adopted later would owe the fires since it was written in the other cluster
-            old = Cursor(resources.now()) if mirror.cursor is None else mirror.cursor.value
-            time, job = mine.value.position(old)
-            operations.append(Put(keys.cursor(), encode(Cursor(time, job, old.commit + 1, notified=old.notified))))
+            cursor = Cursor(*new.position(old), old.commit + 1, notified=new.notified or old.notified)
+            operations.append(Put(keys.cursor(), encode(cursor)))
+        elif not new.copied:  # the states are still those of this cluster
+            new = msgspec.structs.replace(new, notified=old.notified)
+        operations.append(Put(keys.pairing(), encode(new)))
         seen = mirror.revision
         try:
             guards = [guard(keys.epoch(), epoch), guard(keys.pairing(), mine)]

@@ -80,6 +80,13 @@ class Figures(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
             recent=recent[-MAX_RECENT * _PAIR.size :],
         )
 
+    def plus(self, new: Figures, old: Figures) -> Figures:
+        """Return the figures with the runs by which others have grown from `old` to `new`."""
+        sums = ("changes", "timed_out", "killed", "lost", "observed", "run_time", "latency", "cpu")
+        grown = {name: getattr(self, name) + getattr(new, name) - getattr(old, name) for name in sums}
+        recent = self.recent + b"".join(_PAIR.pack(*pair) for pair in new.recent_after(old.observed))
+        return msgspec.structs.replace(self, recent=recent[-MAX_RECENT * _PAIR.size :], **grown)
+
 
 class JobFigures(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A job's figures in the history: the counts without `recent`, and the digests of all observations up to

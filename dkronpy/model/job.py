@@ -407,6 +407,20 @@ class Early(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     fires: bytes = b""
 
 
+class Leftovers(msgspec.Struct, frozen=True, gc=False):
+    """What runs of a job have come to in a cluster that stands by, `since` a time (ns). `state` has only their counts,
+    their newest status and problem, and the parents' runs that have ended. It has had this number of `changes`."""
+
+    since: int
+    changes: int
+    state: JobState
+
+    @property
+    def age(self) -> tuple[int, int]:
+        """Newer leftovers have a larger one."""
+        return self.since, self.changes
+
+
 class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A job's counters, its newest results, and how far the leader has scheduled it. Only the leader writes it, except
     for the counters of a new job in a restore.
@@ -470,6 +484,15 @@ class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """When (ns) the last run ended that was imported and counted, and its id."""
     shadow_until: int = 0
     """When (ns) the job last stopped being a shadow; 0 if it never did."""
+    leftovers: Leftovers | None = None
+    """On a standby: what the cluster that schedules has yet to absorb."""
+    absorbed: Leftovers | None = None
+    """The newest leftovers that this state includes."""
+
+    @property
+    def ended_count(self) -> int:
+        """The number of executions that have ended, and of runs that were missed."""
+        return self.success_count + self.error_count + self.missed_count
 
     @property
     def flaps(self) -> bool:

@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.model.job import Job, JobState
+from dkronpy.model.job import Job, JobState, Leftovers
 from dkronpy.model.records import Cursor
 
 BY: Final = "standby"
@@ -45,6 +45,11 @@ class Pairing(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """When the newest complete copy was made, by the other cluster's clock."""
     decided: tuple[int, str] = (0, "")
     """The other cluster had then decided every fire up to this (time, job)."""
+    notified: int = 0
+    """The `Cursor.notified` that belongs to a standby's states. Its own cursor moves with the messages about its
+    alarms."""
+    backfilling: tuple[str, ...] = ()
+    """Jobs whose backfills have runs in flight in the other cluster. They wait here."""
     unseen: tuple[str, ...] = ()
     """Jobs that were written here after the other cluster's last copy. Older versions don't replace them."""
     trouble: str = ""
@@ -101,6 +106,24 @@ class Bulletin(msgspec.Struct, frozen=True, gc=False):
     """Whether these are all records."""
     total: int = 0
     """The number of all records. It shows that some were deleted."""
+    notified: int | None = None
+    """The `Cursor.notified` that belongs to the states."""
+    leftovers: dict[str, Leftovers] = {}
+    """Those of a standby, by job."""
+    backfilling: tuple[str, ...] = ()
+    """Jobs whose backfills have runs in flight in a standby."""
+
+    @property
+    def only_counters(self) -> bool:
+        """Whether it comes from release 0.3.0, which sends only the counters of states, and no backfills."""
+        return self.notified is None
+
+
+class Deletion(msgspec.Struct, frozen=True, gc=False):
+    """Marks that a record which people can make in either cluster was deleted `at` a time (ns). Without it, a standby
+    could not tell that record from one that the other cluster has never had."""
+
+    at: int
 
 
 def gives_way(mine: Pairing, theirs: Stance) -> bool:
@@ -124,8 +147,26 @@ def stood_down(mine: Pairing, theirs: Stance, jobs: Iterable[Job], now: int) -> 
     )
 
 
+def with_shared(state: JobState, source: JobState) -> JobState:
+    """Return a job's state with the part of another one that both clusters have alike. That is everything but how far
+    a cluster's own leader has got."""
+    return msgspec.structs.replace(
+        source,
+        adopted=state.adopted,
+        decided=state.decided,
+        adopting=state.adopting,
+        settled=state.settled,
+        early=state.early,
+        purge=state.purge,
+        kept=state.kept,
+        leftovers=state.leftovers,
+    )
+
+
 def with_counters(state: JobState, source: JobState) -> JobState:
-    """Return a job's state with the part of another one that a standby copies."""
+    """Return a job's state with the part of another one that release 0.3.0 sends. An outage is dropped once the job has
+    succeeded there."""
+    over = state.outage is not None and state.outage.since < (source.last_success or 0)
     return msgspec.structs.replace(
         state,
         success_count=source.success_count,
@@ -137,4 +178,6 @@ def with_counters(state: JobState, source: JobState) -> JobState:
         status=source.status,
         met=source.met,
         spent=source.spent,
+        outage=None if over else state.outage,
+        flapping=None if over else state.flapping,
     )

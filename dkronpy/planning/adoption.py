@@ -88,7 +88,7 @@ def _adopt(board: Board, step: Step, name: str, edits: Sequence[Edit]) -> None:
         decided=max((sweep.to for sweep in board.cursor.sweeps), default=0),
         settled=() if settled is None else settled.since(since),
     )
-    if newest is None or newest.disabled or newest.shadow:
+    if not board.standby and (newest is None or newest.disabled or newest.shadow):  # a standby disables its jobs
         state = msgspec.structs.replace(state, outage=None, flapping=None)
     if state.in_trouble or (state.told is not None and state.told.after.heard) or name in board.agenda.awaited:
         board.agenda.add((name,), board.now)

@@ -36,7 +36,7 @@ from dkronpy.planning.oncall.agenda import Agenda
 from dkronpy.planning.oncall.outbox import Outbox
 from dkronpy.planning.run import Run, RunQueue
 from dkronpy.planning.start_failures import StartFailures
-from dkronpy.planning.step import Inbox
+from dkronpy.planning.step import FromOther, Inbox
 from dkronpy.planning.targeting import Candidates
 from dkronpy.planning.teams import Teams
 
@@ -84,12 +84,14 @@ class Snapshot(msgspec.Struct, frozen=True):
     node_limits: Mapping[str, Limits] = {}
     reports_sent: frozenset[Key] = frozenset()
     """Executions whose reports were delivered or given up."""
+    standby: bool = False
+    """Whether this cluster stands by for another one."""
 
 
 class Board(Definitions):
-    """The jobs, their states and the runs in flight. The leader sets `members`, `suspected`, `drained` and `spools`
-    before each plan, and `pause`, `env`, `exclusions` and the queue's limits when they change. Everything else goes
-    through the `inbox`."""
+    """The jobs, their states and the runs in flight. The leader sets `members`, `suspected`, `drained`, `backfilling`
+    and `spools` before each plan, and `pause`, `env`, `exclusions` and the queue's limits when they change. Everything
+    else goes through the `inbox` and `from_other`."""
 
     def __init__(
         self,
@@ -104,6 +106,12 @@ class Board(Definitions):
         """With `in_steps`, the board can't be used until the caller has gone through `loading`."""
         super().__init__(snapshot.cursor, snapshot.states)
         self.inbox = Inbox()
+        self.standby = snapshot.standby
+        self.from_other = FromOther()
+        self.own_leftovers: list[str] = []
+        """Jobs that have leftovers from when this cluster stood by."""
+        self.backfilling: Collection[str] = ()
+        """Jobs whose backfills have runs in flight in the other cluster."""
         self.epoch = epoch
         self.rng = rng
         self.now = now
@@ -209,6 +217,8 @@ class Board(Definitions):
         for name, state in snapshot.states.items():
             if state.purge:
                 self.purging[name] = state.purge
+            if state.leftovers is not None:
+                self.own_leftovers.append(name)
         self.agenda.load(self.states, self.team_of, now)
 
     # ---- inputs

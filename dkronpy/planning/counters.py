@@ -106,16 +106,42 @@ def _later(old: RunMark | None, new: RunMark) -> RunMark:
     return new if old is None or new.finished >= old.finished else old
 
 
+def added(state: JobState, new: JobState, old: JobState) -> JobState:
+    """Return the job's state with the executions by which another state has grown from `old` to `new`."""
+    successes = new.success_count - old.success_count
+    durations = new.durations[-successes:] if successes > 0 else ()
+    state = msgspec.structs.replace(
+        state,
+        success_count=state.success_count + successes,
+        error_count=state.error_count + new.error_count - old.error_count,
+        missed_count=state.missed_count + new.missed_count - old.missed_count,
+        figures=state.figures.plus(new.figures, old.figures),
+        longest=max(state.longest, new.longest),
+        durations=(*_durations(state), *durations)[-KNOWN:],
+    )
+    return msgspec.structs.replace(
+        _with_later_times(state, new),
+        last_good=state.last_good if new.last_good is None else _later(state.last_good, new.last_good),
+        last_bad=state.last_bad if new.last_bad is None else _later(state.last_bad, new.last_bad),
+    )
+
+
+def _with_later_times(state: JobState, other: JobState) -> JobState:
+    return msgspec.structs.replace(
+        state,
+        last_success=max(state.last_success or 0, other.last_success or 0) or None,
+        last_error=max(state.last_error or 0, other.last_error or 0) or None,
+        last_missed=max(state.last_missed or 0, other.last_missed or 0) or None,
+    )
+
+
 def restored(state: JobState, backup: JobState) -> JobState:
     """Return the job's state with the counters of a backup. As in Dkron, the larger counts and the later times win."""
     return msgspec.structs.replace(
-        state,
+        _with_later_times(state, backup),
         success_count=max(state.success_count, backup.success_count),
         error_count=max(state.error_count, backup.error_count),
-        last_success=max(state.last_success or 0, backup.last_success or 0) or None,
-        last_error=max(state.last_error or 0, backup.last_error or 0) or None,
         missed_count=max(state.missed_count, backup.missed_count),
-        last_missed=max(state.last_missed or 0, backup.last_missed or 0) or None,
         status=state.status or backup.status,
     )
 

@@ -65,7 +65,7 @@ def start_dependents(board: Board, step: Step, now: int) -> None:
         parent = ParentRun(run.job, run.group, run.ended)
         while run.dependents and step.room(3):
             name, run.dependents = run.dependents[0], run.dependents[1:]
-            _trigger_dependent(board, step, name, parent, now)
+            trigger_dependent(board, step, name, parent, now)
         step.put_run(run)
         if not run.dependents:
             board.ended_runs.popleft()
@@ -74,9 +74,9 @@ def start_dependents(board: Board, step: Step, now: int) -> None:
     board.ended_runs.extendleft(reversed(postponed))
 
 
-def _trigger_dependent(board: Board, step: Step, name: str, parent: ParentRun, now: int) -> None:
+def trigger_dependent(board: Board, step: Step, name: str, parent: ParentRun, now: int) -> None:
     """Start a dependent job because a parent's run has met its condition. If other parents have yet to meet theirs,
-    keep the run until then."""
+    keep the run until then. A standby only keeps it: the cluster that schedules knows the other parents' runs."""
     job = board.jobs.get(name)
     dependency = None if job is None else job.dependency
     if dependency is None or parent.job not in dependency.names:
@@ -84,7 +84,7 @@ def _trigger_dependent(board: Board, step: Step, name: str, parent: ParentRun, n
     started: Sequence[ParentRun] = (parent,)
     if not dependency.alone:
         state = board.state(name)
-        met, started = join(dependency, state.met, parent)
+        met, started = ((*state.met, parent), ()) if board.standby else join(dependency, state.met, parent)
         step.set_state(board.states, name, msgspec.structs.replace(state, met=met))
     if started:
         group = board.free_group(name, now)

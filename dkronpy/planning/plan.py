@@ -9,7 +9,6 @@ import msgspec
 from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.job import Job
 from dkronpy.model.order import Key, Kill
-from dkronpy.model.standby import with_counters
 from dkronpy.planning.adoption import adopt_edits, forget_deleted
 from dkronpy.planning.backfills import start_backfills
 from dkronpy.planning.board import Board
@@ -23,6 +22,7 @@ from dkronpy.planning.passing_on import pass_on
 from dkronpy.planning.queued import drop, start_queued
 from dkronpy.planning.results import apply_results, end_execution, remove_stored, replace, withdraw_if_refused
 from dkronpy.planning.rounds.notify import notify
+from dkronpy.planning.standby import absorb_leftovers, keep_to_copies
 from dkronpy.planning.starting import order, start
 from dkronpy.planning.step import MAX_SIZE, Decision, Step
 from dkronpy.planning.triggers import cancel_trigger, count_imported, start_triggers
@@ -59,17 +59,20 @@ def plan(board: Board, now: int, most: int) -> Step | None:
     start_triggers(board, step, now)
     _kill(board, step, now)
     _reset_counters(board, step)
-    _copy_counters(board, step)
     _start_retries(board, step, now)
     _resend_orders(board, step, now)
     start_queued(board, step, now)
-    start_backfills(board, step, now)
+    if not board.standby:
+        absorb_leftovers(board, step, now)
+        start_backfills(board, step, now)
     find_overdue(board, step, now)
     notify(board, step, now)
     board.node_limits.write(step)
     after_crowded, board.crowded = board.crowded, not board.crowded and not step.room(4)
     step.max_changes, step.max_size = most, MAX_SIZE
     _start_due_fires(board, step, now)
+    if board.standby:
+        keep_to_copies(board, step)
     if step.empty:
         return plan(board, now, most) if after_crowded else None
     step.seal()
@@ -138,16 +141,6 @@ def _reset_counters(board: Board, step: Step) -> None:
         step.done.add(("clears", name))
         if name in board.states:
             step.set_state(board.states, name, uncounted(board.states[name], until))
-
-
-def _copy_counters(board: Board, step: Step) -> None:
-    """Give jobs the counters that they have in the cluster for which this one stands by."""
-    counters = board.inbox.counters
-    while counters and step.room(1):
-        name, source = counters.popitem()
-        known = name in board.jobs or name in board.backlogs or name in board.upcoming_edits
-        if known and (state := with_counters(board.state(name), source)) != board.state(name):
-            step.set_state(board.states, name, state)
 
 
 def _start_retries(board: Board, step: Step, now: int) -> None:

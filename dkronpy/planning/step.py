@@ -11,7 +11,7 @@ import msgspec
 
 from dkronpy.model.execution import Execution, Obstacle, Origin, Reason, State, Trigger
 from dkronpy.model.external_runs import HostReport
-from dkronpy.model.job import Edit, Job, JobState
+from dkronpy.model.job import Edit, Job, JobState, Leftovers
 from dkronpy.model.limits import Limits
 from dkronpy.model.notification import Notification
 from dkronpy.model.order import Ended, Inventory, Key, Kill, Order, Rejected, Started
@@ -43,10 +43,6 @@ class Inbox:
     backfills: deque[tuple[str, Backfill | None]] = field(default_factory=deque[tuple[str, Backfill | None]])
     """Each job's backfill as it is now; None: it was deleted."""
 
-    # from the other cluster, while this one stands by
-
-    counters: dict[str, JobState] = field(default_factory=dict[str, JobState])
-
     # from nodes
 
     inventories: deque[tuple[str, Inventory]] = field(default_factory=deque[tuple[str, Inventory]])
@@ -75,6 +71,17 @@ class Inbox:
             self.resend[message.key] = None
         else:
             self.ended.append(Ended(message.key, State.FAILED, None, now, error=message.reason))
+
+
+@dataclass(slots=True)
+class FromOther:
+    """What the other cluster of a pair has sent, by job. Unlike an inbox, it is passed on to the next board, because a
+    state is only sent when it changes."""
+
+    states: dict[str, JobState] = field(default_factory=dict[str, JobState])
+    """Of the cluster that schedules."""
+    leftovers: dict[str, Leftovers] = field(default_factory=dict[str, Leftovers])
+    """Of the standby."""
 
 
 # ---- The decision on a fire or trigger: whether it may run.
@@ -108,6 +115,7 @@ and its dependents, and a few small records. So every step fits into the 350 kB 
 _KEY_SIZE: Final = 150
 """The bytes of a long key."""
 
+_NEW: Final = JobState()
 _encode: Final = msgspec.json.Encoder().encode
 
 
@@ -151,6 +159,8 @@ class Step:
     """Ephemeral jobs that have succeeded: to be deleted."""
     purge: list[tuple[str, int]] = field(default_factory=list)
     """Deleted jobs whose history, edits and links are to be deleted up to a time (ns)."""
+    former_states: dict[str, JobState] = field(default_factory=dict[str, JobState])
+    """What the changed states were before this step."""
     _runs: dict[tuple[str, int], Run | None] = field(default_factory=dict[tuple[str, int], Run | None])
     """The changed runs, from which `seal` makes their records."""
     _sizes: dict[object, int] = field(default_factory=dict[object, int])
@@ -223,5 +233,6 @@ class Step:
 
     def set_state(self, states: dict[str, JobState], name: str, state: JobState) -> None:
         """Change the job's state on the board, and record it."""
+        self.former_states.setdefault(name, states.get(name, _NEW))
         states[name] = state
         self.put_state(name, state)

@@ -19,7 +19,7 @@ from dkronpy.catalog.secrets import JobSecrets, Sealing
 from dkronpy.catalog.standby import shared_kinds, shared_records
 from dkronpy.catalog.writing import Writer, first_names, guard
 from dkronpy.model.job import Job, JobState
-from dkronpy.model.standby import BY, Bulletin, Pairing
+from dkronpy.model.standby import BY, Bulletin, Pairing, with_counters
 from dkronpy.standby.rules import Copied
 from dkronpy.store.contract import Delete, Guard, Operation, Put, Store, TooLarge
 
@@ -37,24 +37,20 @@ _UNSEEN: Final = (
 )
 _AGAIN: Final = "again"
 """In place of a message: the write has collided with another one."""
+_OVERRIDDEN: Final = "overridden"
+"""In place of a message: people have entered a newer record here. The copy is made if they delete that."""
 
 
 class Copier(Writer):
-    """Follows the records of the other cluster from one bulletin to the next. `count` passes a job's counters to the
-    leader, which alone writes states."""
+    """Follows the records of the other cluster from one bulletin to the next."""
 
-    def __init__(
-        self,
-        store: Store,
-        mirror: Mirror,
-        now: Callable[[], int],
-        sealing: Sealing,
-        count: Callable[[str, JobState], None],
-    ) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int], sealing: Sealing) -> None:
         super().__init__(store, mirror, now)
         self._jobs = Jobs(store, mirror, now)
         self._sealing = sealing
-        self._count = count
+        self.states: dict[str, JobState] = {}
+        """The states of the other cluster that the leader has yet to write, by job. Nobody else writes states."""
+        self._only_counters = False
         self._kinds = shared_kinds(mirror.keys)
         self._owners = {mirror.keys.channel.name: Channels.owner, mirror.keys.secret.name: JobSecrets.owner}
         self.revision = 0
@@ -81,10 +77,12 @@ class Copier(Writer):
         unseen = tuple(key.partition("/")[2] for key in left.get(_UNSEEN, ()))
         await self._delete_jobs(keep=unseen)
         self._due = {key: self._due[key] for keys in left.values() for key in keys}
+        left.pop(_OVERRIDDEN, None)
         return Copied(tuple(problem.format(first_names(keys)) for problem, keys in left.items()), unseen)
 
     def _take(self, bulletin: Bulletin) -> bool:
         """Note what has changed. Return false if records were deleted, which only a whole bulletin names."""
+        self._only_counters = bulletin.only_counters
         if bulletin.whole:
             self._known.clear()
             root = self._keys.root
@@ -112,24 +110,42 @@ class Copier(Writer):
         stored = self._mirror.get(kind, id)
         old = None if stored is None else stored.value
         if kind is keys.state:
-            if new is not None:
-                self._count(name, new)
+            if new is not None or name not in unseen:
+                self.states[name] = self._state(old or JobState(), new or JobState())
             return ""
         if kind is keys.job:
             if name in unseen and old is not None and (new is None or (new.since < old.since and _differ(old, new))):
                 return _UNSEEN
             operations = () if new is None else await self._job_operations(old, new)
-        elif kind_name not in self._owners:
-            operations = _replacing(kind, id, old, new)
-        elif new is None:  # a channel or secret that people have made here stays
-            operations = _replacing(kind, id, old, None) if old is not None and old.by == BY else ()
-        elif old is not None and old.since >= new.since:
+        elif kind is keys.backfill and self._only_counters:
             operations = ()
-        elif new.sealed and not self._sealing.is_readable(self._owners[kind_name].format(name), new.sealed):
+        elif kind not in keys.of_either:
+            operations = _replacing(kind, id, old, new)
+        elif new is None:
+            operations = _replacing(kind, id, old, None) if old is not None and self._was_deleted(key, old) else ()
+        elif old is not None and old.since >= new.since:
+            return _OVERRIDDEN if old.since > new.since else ""
+        elif self._is_locked(kind, name, new):
             return _LOCKED
         else:
             operations = _replacing(kind, id, old, replace(new, by=BY))
         return await self._apply([fence, guard(kind.key(id), stored)], operations) if operations else ""
+
+    def _state(self, old: JobState, new: JobState) -> JobState:
+        return with_counters(old, new) if self._only_counters else new
+
+    def _was_deleted(self, key: str, record: Any) -> bool:
+        """Whether the other cluster has deleted a record that it lacks. Otherwise it has never had it, and it stays."""
+        deletion = self._keys.deletion
+        text = self._due.get(deletion(key).removeprefix(self._keys.root))
+        return record.by == BY or (text is not None and deletion.decode(text).at >= record.since)
+
+    def _is_locked(self, kind: AnyKind, name: str, record: Any) -> bool:
+        """Whether a record has secrets that no key of this cluster opens."""
+        owner = self._owners.get(kind.name)
+        if owner is None or not record.sealed:
+            return False
+        return not self._sealing.is_readable(owner.format(name), record.sealed)
 
     async def _apply(self, guards: Sequence[Guard], operations: Sequence[Operation]) -> str:
         try:

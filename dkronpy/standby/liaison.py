@@ -15,6 +15,7 @@ from dkronpy.config import Settings
 from dkronpy.election.claims import Deposed
 from dkronpy.model.member import Member
 from dkronpy.model.standby import Bulletin, Inquiry, Pairing, gives_way
+from dkronpy.planning.step import FromOther
 from dkronpy.standby import rules
 from dkronpy.standby.copier import Copier
 from dkronpy.standby.partner import Partner
@@ -47,6 +48,8 @@ class Liaison:
         self._catalog = catalog
         self._mirror = catalog.mirror
         self._copier = copier
+        self.from_other = FromOther(copier.states)
+        """What the leader has yet to write."""
         self._nodes = nodes
         self._leading = leading
         self._partner = Partner(settings.standby_of, settings.standby_token)
@@ -78,6 +81,7 @@ class Liaison:
             mine, complete = self._mirror.pairing, True
             if mine is None or not self._leading():
                 self._start_over()
+                self.from_other.states.clear()  # another leader may write newer ones
             else:
                 try:
                     complete = await self._exchange(mine)
@@ -107,6 +111,8 @@ class Liaison:
             await self._catalog.pairings.meet(answer.stance)
             return True
         elif not rules.wants_copy(mine, answer.stance):
+            if not mine.standby and answer.stance.other == mine.id:
+                self.from_other.leftovers.update(answer.leftovers)
             new = rules.answered(mine, answer, None, now())
         elif (copied := await self._copier.copy(answer, stored)) is None:
             return False

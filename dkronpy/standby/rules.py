@@ -83,10 +83,12 @@ def wants_copy(mine: Pairing, theirs: Stance) -> bool:
 def answered(mine: Pairing, bulletin: Bulletin, copied: Copied | None, now: int) -> Pairing:
     """Return the record after a response without an objection. `copied` is None unless a copy was wanted."""
     theirs = bulletin.stance
+    mine = replace(mine, backfilling=bulletin.backfilling)
     if not mine.standby:
         return replace(mine, trouble="", unplanned=mine.unplanned and now - mine.since < NEWS)
     if copied is not None:
         mine = replace(mine, other=theirs.id, copied=bulletin.now, decided=bulletin.decided, **copied._asdict())
+        mine = mine if bulletin.notified is None else replace(mine, notified=bulletin.notified)
     if theirs.schedules:
         return replace(mine, trouble="", turn=max(mine.turn, theirs.turn))
     if mine.asked is None:
@@ -99,6 +101,8 @@ def answered(mine: Pairing, bulletin: Bulletin, copied: Copied | None, now: int)
 def unanswered(mine: Pairing, setback: Setback, silence: int, after: int, now: int) -> Pairing:
     """Return the record after a setback. The other cluster has been silent for `silence` (ns), and this one takes over
     by itself `after` such a time; never if that is 0."""
+    if silence >= GRACE or not setback.silent:
+        mine = replace(mine, backfilling=())
     if not mine.standby and setback is UNSET:  # the first cluster needs no settings
         return replace(mine, trouble="", unplanned=False)
     asked = mine.asked
@@ -118,6 +122,8 @@ def _taken_over(mine: Pairing, now: int) -> Pairing:
         turn=max(now, mine.turn + 1),
         copied=mine.copied,
         decided=mine.decided,
+        notified=mine.notified,
+        backfilling=mine.backfilling,
     )
 
 

@@ -33,6 +33,8 @@ def notify(board: Board, step: Step, now: int) -> None:
             _end_silence(board, id)
         agenda.begin_round(board.states, now)
     if (round := agenda.round) is not None:
+        if board.standby:  # it only tells of its own alarms
+            round.jobs.clear()
         for _ in range(REVIEWS):
             if not round.jobs or not step.room(1):
                 break

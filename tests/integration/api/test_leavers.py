@@ -15,9 +15,9 @@ from msgspec.structs import replace
 from dkronpy.api.app import UPKEEP
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.secrets import Sealing
-from dkronpy.catalog.standby import changed_records
+from dkronpy.catalog.standby import bulletin
 from dkronpy.config import Scope, Token
-from dkronpy.model.standby import Bulletin, Stance
+from dkronpy.model.standby import Pairing
 from dkronpy.standby.copier import Copier
 from dkronpy.store.contract import Delete, Put
 from tests.integration.api.conftest import SECOND, problem
@@ -234,11 +234,10 @@ async def test_a_standby_keeps_the_verdict_of_the_cluster_that_knows_the_owners(
     await cluster.admin.delete("/v1/tokens/ben")
     async with api_node(tmp_path / "west", tokens=TOKENS) as west, browser(west) as api:
         await west.catalog.pairings.begin(standby=True)
-        records, total = changed_records(east.mirror, 0)
-        bulletin = Bulletin(Stance("east", "", True, 0, 0), False, (0, ""), 0, records=records, whole=True, total=total)
+        whole = bulletin(east.mirror, Pairing("east"), 0, 0)
         assert west.mirror.pairing is not None
-        copier = Copier(west.store, west.mirror, west.catalog.now, Sealing(list), lambda *_: None)
-        assert await copier.copy(bulletin, west.mirror.pairing) is not None
+        copier = Copier(west.store, west.mirror, west.catalog.now, Sealing(list))
+        assert await copier.copy(whole, west.mirror.pairing) is not None
         await west.write(Delete(west.keys.pairing()))
         promoted = SignedIn(west, api)
         await promoted.token("ci", "viewer")

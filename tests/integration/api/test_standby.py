@@ -35,7 +35,6 @@ class Regions:
     west: ApiNode
     partner: Partner
     copier: Copier
-    counters: dict[str, JobState]
 
     async def send(self, method: str, path: str, body: object = None) -> None:
         async with self.api.request(method, path, json=body) as response:
@@ -67,11 +66,10 @@ async def regions(tmp_path: Path) -> AsyncGenerator[Regions]:
         east.store_keys, west.store_keys = [KEY], [KEY]
         await east.catalog.pairings.begin(standby=False)
         await west.catalog.pairings.begin(standby=True)
-        counters: dict[str, JobState] = {}
         sealing = Sealing(lambda: west.store_keys)
-        copier = Copier(west.store, west.mirror, west.catalog.now, sealing, counters.__setitem__)
+        copier = Copier(west.store, west.mirror, west.catalog.now, sealing)
         partner = Partner([f"http://127.0.0.1:{free_port()}", str(api.make_url(""))], "")
-        yield Regions(east, api, west, partner, copier, counters)
+        yield Regions(east, api, west, partner, copier)
         await partner.close()
 
 
@@ -100,7 +98,7 @@ async def test_the_copy_has_what_jobs_need_and_follows_deletions(regions: Region
     kinds = "jobs", "calendars", "groups", "settings", "pings", "links", "linkkey", "triggers", "pause", "silences"
     for kind in kinds:
         assert records(west, kind) == records(east, kind) != {}, kind
-    assert regions.counters == {"z": JobState(success_count=3)}
+    assert regions.copier.states == {"z": JobState(success_count=3)}
 
     await regions.send("POST", "/v1/jobs/z/run")
     assert (await regions.bulletin()).records == {}, "neither what is unchanged, nor a run for now"
@@ -157,7 +155,7 @@ async def test_secrets_are_copied_only_if_a_key_opens_them(regions: Regions) -> 
     for name in ("db", "mail"):
         await regions.send("DELETE", f"/v1/secrets/{name}")
     await regions.copy()
-    assert [*west.mirror.secrets] == ["db"]
+    assert [*west.mirror.secrets] == []
 
 
 async def test_changes_that_the_other_cluster_has_never_seen_are_kept(regions: Regions) -> None:

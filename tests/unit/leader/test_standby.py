@@ -35,7 +35,8 @@ async def test_a_switch_goes_on_if_the_mirror_has_the_conflicting_write_already(
 
     try:
         async with asyncio.timeout(5):
-            await switch(SimpleNamespace(mirror=mirror, keys=KEYS, store=SimpleNamespace(commit=commit)), mirror.epoch)
+            resources = SimpleNamespace(mirror=mirror, keys=KEYS, store=SimpleNamespace(commit=commit), now=int)
+            await switch(resources, mirror.epoch)
     finally:
         watching.cancel()
         await store.close()

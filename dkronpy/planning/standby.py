@@ -1,0 +1,118 @@
+"""The states of jobs in a pair of clusters.
+
+Only the cluster that schedules decides what holds for a job, and who is told. Its standby has copies. But a cluster
+that begins to stand by still finishes its runs. It keeps what they would add to a state apart, as leftovers, and the
+cluster that schedules absorbs those."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from dkronpy.model.job import JobState, JobStatus, Leftovers
+from dkronpy.model.notification import Problem
+from dkronpy.model.standby import with_shared
+from dkronpy.planning.board import Board
+from dkronpy.planning.counters import added
+from dkronpy.planning.dependents import MAX_MET, trigger_dependent
+from dkronpy.planning.outages import failing, recovered
+from dkronpy.planning.step import Step
+
+# ---- The standby.
+
+
+def keep_to_copies(board: Board, step: Step) -> None:
+    """End a step of a standby: turn its changes of states into leftovers, and write the copies that have arrived."""
+    step.spent.clear()  # the other cluster deletes these jobs when it learns that they have succeeded
+    for name, before in step.former_states.items():
+        after = board.states.get(name)
+        if after is not None and after.purge <= before.purge:
+            leftovers = _leftovers(before, after, board.now)
+            step.set_state(board.states, name, replace(with_shared(after, before), leftovers=leftovers))
+    copies = board.from_other.states
+    while copies and not board.backlogs and step.room(1):  # the adoption of a deletion would undo a copy
+        name, copy = copies.popitem()
+        state = with_shared(old := board.state(name), copy)
+        if state.leftovers == state.absorbed:
+            state = replace(state, leftovers=None)
+        if state != old and (name in board.states or name in board.upcoming_edits):
+            step.set_state(board.states, name, state)
+
+
+def _leftovers(before: JobState, after: JobState, now: int) -> Leftovers | None:
+    """Return a job's leftovers with what runs have changed between two of its states."""
+    kept = before.leftovers
+    own = JobState() if kept is None else kept.state
+    new = added(own, after, before) if after.ended_count > before.ended_count else own
+    if after.status_group > before.status_group and after.status_group >= own.status_group:
+        new = _with_status(new, after)
+    if after.outage is not None and (before.outage is None or after.outage.noticed != before.outage.noticed):
+        new = replace(new, outage=after.outage)
+    met = (*own.met, *(run for run in after.met if run not in before.met))
+    new = replace(new, met=met[-MAX_MET:], spent=own.spent or after.spent > before.spent)
+    if new == own:
+        return kept
+    if kept is not None:
+        return Leftovers(kept.since, kept.changes + 1, new)
+    return Leftovers(now if before.absorbed is None else max(now, before.absorbed.since + 1), 1, new)
+
+
+def _with_status(state: JobState, source: JobState) -> JobState:
+    return replace(state, status=source.status, status_group=source.status_group, check=source.check)
+
+
+# ---- The cluster that schedules.
+
+
+def absorb_leftovers(board: Board, step: Step, now: int) -> None:
+    """Absorb leftovers while the step has room: first those from when this cluster stood by, then the other one's."""
+    while board.own_leftovers and step.room(1 + MAX_MET):
+        state = board.state(name := board.own_leftovers.pop())
+        if state.leftovers is not None:
+            step.set_state(board.states, name, replace(state, leftovers=None))
+            _absorb(board, step, name, state.leftovers, now)
+    while board.from_other.leftovers and step.room(1 + MAX_MET):
+        _absorb(board, step, *board.from_other.leftovers.popitem(), now)
+
+
+def _absorb(board: Board, step: Step, name: str, leftovers: Leftovers, now: int) -> None:
+    """Add to a job's state what it lacks of its leftovers."""
+    job, state = board.jobs.get(name), board.state(name)
+    known = state.absorbed
+    if job is None or leftovers.since < job.created or (known is not None and leftovers.age <= known.age):
+        return
+    new, old = leftovers.state, known.state if known is not None and known.since == leftovers.since else JobState()
+    state = _with_outcome(board, name, added(state, new, old), new, old)
+    if new.spent and job.ephemeral and not state.spent:
+        state = replace(state, spent=True)
+        board.timeline.remove(name)
+        step.spent.append(name)
+    step.set_state(board.states, name, replace(state, absorbed=leftovers))
+    for parent in new.met:
+        if parent not in old.met:
+            trigger_dependent(board, step, name, parent, now)
+
+
+def _with_outcome(board: Board, name: str, state: JobState, new: JobState, old: JobState) -> JobState:
+    """Return the job's state with the status and the problem by which its leftovers have changed from `old` to `new`.
+    As for runs of this cluster, the failure of an older run is told, but leaves a job that works as it is."""
+    works = False
+    if new.status_group > old.status_group and new.status_group >= state.status_group:
+        state, works = _with_status(state, new), new.status is JobStatus.SUCCESS
+    if (outage := new.outage) is not None and outage != old.outage:
+        if outage.problem is Problem.UNUSUAL or outage.last > state.status_group:
+            works = False
+        elif outage.problem is Problem.FAILED and outage.last < state.status_group:
+            works = works or state.outage is None or state.outage.ended > 0
+        state = failing(
+            board,
+            state,
+            name,
+            outage.problem,
+            outage.last,
+            since=outage.since if outage.group == outage.last else outage.noticed,
+            node=outage.node,
+            detail=outage.detail,
+            where=outage.where,
+            cause=outage.cause,
+        )
+    return recovered(board, state, name) if works else state
