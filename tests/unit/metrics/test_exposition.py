@@ -36,9 +36,12 @@ from dkronpy.model.records import Cursor, Drain, Pause, SourceReport
 from dkronpy.model.silence import Silence
 from dkronpy.planning.board import Board, Snapshot
 from dkronpy.planning.step import Step
+from dkronpy.replication.advice import ClusterView
+from dkronpy.replication.gauges import StoreGauges
 from dkronpy.store.contract import Event
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryStore
+from tests.unit.replication.standings import member
 
 ROOT = Path(__file__).parents[3]
 T0 = 1_700_000_000_000_000_000
@@ -65,6 +68,7 @@ def leading(**options: Any) -> Metrics:
     metrics.lead = LeaderView(Board(snapshot, epoch=1, rng=random.Random(1), now=T0), Rows(), lambda: T0)
     metrics.registry.register(JobDirectoryGauges(lambda: SourceReport("/etc/dsari")))
     metrics.registry.register(DiskGauges(ROOT))
+    metrics.registry.register(StoreGauges(lambda: ClusterView(member("s1")), 1 << 30, lambda: T0))
     metrics.registry.register(CertificateGauge("rpc", lambda: {"node": 5e6}))
     metrics.registry.register(CertificateGauge("http", lambda: {"server": 5e6}))
     keys = Keys("dkron")

@@ -57,7 +57,9 @@ def test_a_recovery_is_neither_advised_nor_allowed_while_a_majority_may_run(view
 
 def test_a_lone_survivor_advises_a_recovery_as_the_last_resort():
     view = ClusterView(stranded("s1"))
-    assert advice.no_majority(view).endswith("start s2, s3 again; if that is impossible, run dkron cluster recover on s1")
+    assert advice.no_majority(view).endswith(
+        "start s2, s3 again; if that is impossible, run dkron cluster recover on s1"
+    )
     assert (advice.why_needless(view, snapshot=False), advice.why_harmful(view, snapshot=False)) == (None, None)
 
 
