@@ -10,6 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.model.execution import Execution, Reason, State
+from dkronpy.model.figures import RunMark
 from dkronpy.model.job import Job, JobState
 from dkronpy.model.notification import Event, Outage, Problem
 from dkronpy.model.told import Told
@@ -122,7 +123,7 @@ def recovered(board: Board, state: JobState, job: str) -> JobState:
     return replace(state, outage=replace(old, ended=now, recovery_due=agenda.due(now) if news else 0))
 
 
-def timed(board: Board, state: JobState, result: Execution) -> JobState:
+def timed(board: Board, state: JobState, job: str, result: Execution | RunMark) -> JobState:
     """Return the job's state with the duration of an execution that succeeded."""
     if result.started is None or result.finished is None:
         return state
@@ -130,7 +131,7 @@ def timed(board: Board, state: JobState, result: Execution) -> JobState:
     if pace is state.pace:
         return state
     if pace is not None and pace.noticed == board.now:
-        board.agenda.add((result.job,), board.now)
+        board.agenda.add((job,), board.now)
     return replace(state, pace=pace)
 
 

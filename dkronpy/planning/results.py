@@ -121,7 +121,7 @@ def end_execution(board: Board, step: Step, result: Execution, now: int, report:
         if result.success:
             odd = oddity(job, board.state(job.name), result)
         state = counted(board.states.get(job.name, JobState()), result, board.folded_of(job.name))
-        step.set_state(board.states, job.name, timed(board, state, result) if result.success else state)
+        step.set_state(board.states, job.name, timed(board, state, job.name, result) if result.success else state)
         if again is not None:
             run.put(again)
             heapq.heappush(board.retries, (again.not_before, again.key))

@@ -14,7 +14,7 @@ from dkronpy.model.standby import with_shared
 from dkronpy.planning.board import Board
 from dkronpy.planning.counters import added
 from dkronpy.planning.dependents import MAX_MET, trigger_dependent
-from dkronpy.planning.outages import failing, recovered
+from dkronpy.planning.outages import failing, recovered, timed
 from dkronpy.planning.step import Step
 
 # ---- The standby.
@@ -82,6 +82,8 @@ def _absorb(board: Board, step: Step, name: str, leftovers: Leftovers, now: int)
         return
     new, old = leftovers.state, known.state if known is not None and known.since == leftovers.since else JobState()
     state = _with_outcome(board, name, added(state, new, old), new, old)
+    if new.last_good is not None and new.success_count > old.success_count:
+        state = timed(board, state, name, new.last_good)
     if new.spent and job.ephemeral and not state.spent:
         state = replace(state, spent=True)
         board.timeline.remove(name)

@@ -42,6 +42,11 @@ def alarms(agent: Agent) -> set[str]:
     return {alarm["name"] for alarm in agent.get("/v1/overview")["alarms"]}
 
 
+def broken(agent: Agent) -> dict[str, str | None]:
+    """Return the jobs that are broken, each with who has taken it."""
+    return {one["job"]: one["silence"] and one["silence"]["by"] for one in agent.get("/v1/overview")["outages"]}
+
+
 def runs_on(agent: Agent) -> None:
     """Wait until three more fires have run in a cluster."""
     now = datetime.now(UTC).timestamp()
@@ -85,10 +90,15 @@ def test_a_planned_switch_and_the_way_back_miss_and_double_nothing(pair: Pair, w
     east.job("old", "true")
     assert east.call("PUT", "/v1/secrets/word", {"value": "swordfish"}).status == 201
     east.job("later", witness.note("later $WORD"), config={"env": "WORD={{secret:word}}"})
+    assert east.call("PUT", "/v1/secrets/old", {"value": "marlin"}).status == 201
+    east.job("broken", "false")
+    east.run("broken")
+    until(lambda: broken(east), 60, "the job fails")
+    assert east.call("POST", "/v1/jobs/broken/acknowledgement", {"name": "bob"}).status == 201
     west.start()
     until(lambda: standby(west)["copied_at"], 60, "the jobs are copied")
     assert east.call("DELETE", "/v1/jobs/old").status == 200
-    until(lambda: names(west) == {"tick", "parent", "child", "later"}, 60, "the deletion is copied")
+    until(lambda: names(west) == {"tick", "parent", "child", "later", "broken"}, 60, "the deletion is copied")
     until(lambda: west.get("/v1/jobs/tick")["success_count"], 60, "the counters are copied")
     west.terminate()
     west.start()
@@ -104,10 +114,16 @@ def test_a_planned_switch_and_the_way_back_miss_and_double_nothing(pair: Pair, w
     runs_on(west)
     assert_soon(lambda: "later swordfish" in witness.lines(), 60, "the run for a later time takes place")
     west.job("new", "true")
+    assert broken(west) == {"broken": "bob"}
+    assert west.call("DELETE", "/v1/secrets/old").status == 200
+    west.job("broken", "true")
+    west.run("broken")
+    until(lambda: not broken(west), 60, "the job works again")
 
     assert not east.post("/v1/standby/promote")["standby"]
     assert standby(west)["standby"]
     assert "new" in names(east)
+    assert (broken(east), [secret["name"] for secret in east.get("/v1/secrets")]) == ({}, ["word"])
     runs_on(east)
     stop_jobs(east, west, "tick", "parent")
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import time
 from collections.abc import AsyncGenerator
 from dataclasses import dataclass
 from pathlib import Path
@@ -13,13 +14,19 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
+from dkronpy.catalog.keys import encode
 from dkronpy.catalog.secrets import Sealing
 from dkronpy.config import Scope, Token
-from dkronpy.model.job import Job, JobState
+from dkronpy.model.access import Level, Role
+from dkronpy.model.job import Job, JobState, JobStatus
+from dkronpy.model.notification import Outage, Problem
+from dkronpy.model.records import Backfill, BackfillPolicy, BackfillProgress
 from dkronpy.model.standby import Bulletin, Inquiry, Stance
+from dkronpy.model.units import DAY
 from dkronpy.standby.copier import Copier
 from dkronpy.standby.partner import Partner
 from dkronpy.standby.rules import Copied, Setback
+from dkronpy.store.contract import Put
 from tests.integration.api.conftest import job
 from tests.support.api_node import ApiNode, api_node
 from tests.support.processes import free_port
@@ -156,6 +163,57 @@ async def test_secrets_are_copied_only_if_a_key_opens_them(regions: Regions) -> 
         await regions.send("DELETE", f"/v1/secrets/{name}")
     await regions.copy()
     assert [*west.mirror.secrets] == []
+
+
+async def test_what_was_made_here_is_deleted_only_if_the_other_cluster_has_deleted_it(regions: Regions) -> None:
+    west = regions.west
+    for name in ("deleted", "renewed", "own"):
+        await west.catalog.secrets.put(name, "older", None, by="ann")
+    for name in ("deleted", "renewed"):
+        await regions.send("PUT", f"/v1/secrets/{name}", {"value": "swordfish"})
+        await regions.send("DELETE", f"/v1/secrets/{name}")
+    await west.catalog.secrets.put("renewed", "newer", None, by="ann")
+    assert await regions.copy() == Copied()
+    assert west.mirror.secrets.keys() == {"renewed", "own"}
+
+
+async def test_old_marks_of_deletions_are_removed(regions: Regions) -> None:
+    east = regions.east
+    for days, name in ((0, "a"), (10, "b"), (91, "c")):
+        east.now = time.time_ns() + days * DAY
+        await east.catalog.views.put(name, "#/jobs", by="ann")
+        await east.catalog.views.delete(name, by="ann")
+    assert records(east, "deletions").keys() == {"views/b", "views/c"}
+
+
+async def test_a_standby_lets_people_delete_only_what_they_have_entered_there(regions: Regions) -> None:
+    west = regions.west
+    await regions.send("PUT", "/v1/secrets/db", {"value": "swordfish"})
+    await regions.copy()
+    async with TestClient(TestServer(west.app)) as api:
+        refused = await api.delete("/v1/secrets/db")
+        assert (refused.status, "delete that in the other one" in await refused.text()) == (409, True)
+        assert (await api.put("/v1/secrets/db", json={"value": "own"})).ok
+        regions.copier.revision = 0
+        await regions.copy()
+        assert west.catalog.secrets.opened("db") == "own"
+        assert (await api.delete("/v1/secrets/db")).ok
+    await regions.copy()
+    assert west.catalog.secrets.opened("db") == "swordfish"
+
+
+async def test_release_0_3_0_takes_nothing_away_that_it_does_not_send(regions: Regions) -> None:
+    west = regions.west
+    await regions.send("POST", "/v1/jobs", job("a"))
+    await regions.east.state("a", success_count=1, last_success=9, status=JobStatus.SUCCESS)
+    await west.state("a", outage=Outage(Problem.FAILED, 5, 6), backfill=BackfillProgress(1, 1))
+    await west.write(Put(west.keys.backfill("a"), encode(Backfill(1, "ann", 0, 3, BackfillPolicy.ALL, 1, (1, 2)))))
+    await west.catalog.roles.put(Role("team", Level.VIEWER), by="ann")
+    assert west.mirror.pairing is not None
+    await regions.copier.copy(msgspec.structs.replace(await regions.bulletin(), notified=None), west.mirror.pairing)
+    copy = regions.copier.states["a"]
+    assert (copy.status, copy.outage, copy.backfill) == (JobStatus.SUCCESS, None, BackfillProgress(1, 1))
+    assert ([*west.mirror.backfills], [*west.mirror.roles]) == (["a"], ["team"])
 
 
 async def test_changes_that_the_other_cluster_has_never_seen_are_kept(regions: Regions) -> None:

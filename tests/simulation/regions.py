@@ -1,0 +1,203 @@
+"""Clusters on virtual time: the real leader, liaison and catalog, with a store in memory and a simulated node."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+import time
+from collections.abc import AsyncGenerator, Coroutine
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from typing import Any
+
+import msgspec
+
+from dkronpy.catalog.catalog import Catalog
+from dkronpy.catalog.keys import Keys
+from dkronpy.catalog.mirror import Mirror
+from dkronpy.catalog.secrets import Sealing
+from dkronpy.catalog.standby import bulletin
+from dkronpy.config import Settings
+from dkronpy.election.claims import claim
+from dkronpy.leader.clock_correction import ClockCorrection
+from dkronpy.leader.commit import Resources
+from dkronpy.leader.leader import Leader
+from dkronpy.leader.notifier import FailureLog
+from dkronpy.leader.term import take_over
+from dkronpy.metrics import Metrics
+from dkronpy.model.execution import State
+from dkronpy.model.member import Member
+from dkronpy.model.notification import Notification
+from dkronpy.model.order import Ended, ExecutionStatus, Inventory, Key, Orders, ResultsStored, Started, ToNode
+from dkronpy.model.standby import Bulletin, Inquiry, Promotion
+from dkronpy.model.units import SECOND
+from dkronpy.planning.oncall.outbox import Delivery
+from dkronpy.standby.copier import Copier
+from dkronpy.standby.liaison import Liaison
+from dkronpy.standby.rules import Setback
+from tests.support.memory_history import MemoryHistory
+from tests.support.memory_store import MemoryStore
+
+NODES = [Member("n1", "127.0.0.1", 8946, {"dkron_version": "1", "rpc_addr": "127.0.0.1:1"})]
+
+
+@dataclass
+class Outside:
+    """What the clusters do to the world, and how it treats their runs."""
+
+    failing: set[str] = field(default_factory=set)
+    """A run fails if its job is among these when it starts."""
+    takes: dict[str, float] = field(default_factory=dict)
+    """Seconds that the runs of a job take, if not one."""
+    starts: list[tuple[str, int]] = field(default_factory=list)
+    """Jobs and times."""
+    messages: list[Notification] = field(default_factory=list)
+
+
+class Node:
+    """A node, and its session with whoever leads."""
+
+    node, encrypted = "n1", True
+
+    def __init__(self, outside: Outside) -> None:
+        self._outside = outside
+        self._spool: dict[Key, ExecutionStatus] = {}
+
+    def attach(self, leader: Leader) -> None:
+        self._sessions = leader.sessions
+        self._sessions.attach(self.node, lambda _: self)
+        self._sessions.receive(self, Inventory("spool", tuple(self._spool.values())))
+
+    def close(self) -> None:
+        pass
+
+    def send(self, message: ToNode) -> None:
+        if isinstance(message, Orders):
+            for order in message.orders:
+                asyncio.get_running_loop().call_soon(self._start, order.key)
+        elif isinstance(message, ResultsStored):
+            for key in message.keys:
+                self._spool.pop(key, None)
+
+    def _start(self, key: Key) -> None:
+        outside, job, now = self._outside, key[0], time.time_ns()
+        outside.starts.append((job, now))
+        self._spool[key] = ExecutionStatus(key, now, 0, None)
+        self._sessions.receive(self, Started(key, now))
+        asyncio.get_running_loop().call_later(outside.takes.get(job, 1), self._end, key, now, job in outside.failing)
+
+    def _end(self, key: Key, started: int, fails: bool) -> None:
+        ended = Ended(key, State.FAILED if fails else State.SUCCESS, started, time.time_ns(), int(fails))
+        self._spool[key] = ExecutionStatus(key, started, 0, ended)
+        self._sessions.receive(self, ended)
+
+
+class Region:
+    """A cluster of one server."""
+
+    def __init__(self, outside: Outside) -> None:
+        self.outside = outside
+        self.store, self.history, self.keys = MemoryStore(), MemoryHistory(), Keys("dkron")
+        self.mirror = Mirror(self.store, self.keys)
+        self._sealing = Sealing(lambda: [b"k" * 32])
+        self.catalog = Catalog(self.store, self.mirror, self.history, time.time_ns, self._sealing)
+        self._node = Node(outside)
+        self.partner: Region | None = None
+        self.reachable = True
+        self._server: asyncio.Task[None] | None = None
+
+    async def exchange(self, inquiry: Inquiry) -> Bulletin | Setback:
+        """Answer the other cluster, as the API does."""
+        if self._server is None or not self.reachable or self.mirror.pairing is None:
+            return Setback("no answer", silent=True)
+        await self.catalog.pairings.meet(inquiry.stance)
+        answer = bulletin(self.mirror, self.mirror.pairing.value, inquiry.after, time.time_ns())
+        return msgspec.convert(msgspec.json.decode(msgspec.json.encode(answer)), Bulletin)
+
+    async def promote(self) -> None:
+        await self.catalog.pairings.ask(Promotion("ann"))
+        async with asyncio.timeout(25):
+            await self.catalog.pairings.until(lambda mine: not mine.dormant)
+
+    def start(self) -> None:
+        self._server = asyncio.create_task(self._serve())
+
+    async def kill(self) -> None:
+        """End the server. Raises the error that it has died of, if any."""
+        if (server := self._server) is not None:
+            self._server = None
+            server.cancel()
+            await asyncio.wait([server])
+            assert server.cancelled(), server.result()
+
+    async def _serve(self) -> None:
+        settings = Settings() if self.partner is None else Settings(server=True, standby_of=["http://other.example"])
+        copier = Copier(self.store, self.mirror, time.time_ns, self._sealing)
+        liaison = Liaison(settings, self.catalog, copier, lambda: NODES, lambda: True)
+        if self.partner is not None:
+            liaison._partner = self.partner
+        epoch = await claim(self.store, self.keys, "s1", time.time_ns)
+        resources = Resources(
+            store=self.store,
+            keys=self.keys,
+            mirror=self.mirror,
+            catalog=self.catalog,
+            history=self.history,
+            metrics=Metrics(),
+            failure_log=FailureLog(),
+            settings=lambda: settings,
+            members=lambda: NODES,
+            now=time.time_ns,
+            rng=random.Random(1),
+            lost_after=120 * SECOND,
+            send=self._send,
+            notify_after=50 * SECOND,
+            holds_lease=lambda: True,
+            find_role=liaison.find_role,
+            from_other=liaison.from_other,
+        )
+        async with asyncio.TaskGroup() as group:
+            group.create_task(liaison.run())
+            while True:
+                leader = await take_over(resources, epoch, ClockCorrection(resources, epoch))
+                self._node.attach(leader)
+                await leader.run()
+
+    async def _send(self, id: str, notification: Notification) -> Delivery:
+        self.outside.messages.append(notification)
+        return Delivery(id, time.time_ns())
+
+
+@asynccontextmanager
+async def _running(work: Coroutine[Any, Any, None]) -> AsyncGenerator[None]:
+    task = asyncio.create_task(work)
+    try:
+        yield
+    finally:
+        task.cancel()
+        await asyncio.wait([task])
+
+
+@asynccontextmanager
+async def region(outside: Outside) -> AsyncGenerator[Region]:
+    """Yield a cluster whose server has not started yet."""
+    one = Region(outside)
+    await one.store.open()
+    await one.history.open()
+    async with _running(one.mirror.run()):
+        await one.mirror.loaded.wait()
+        try:
+            yield one
+        finally:
+            await one.kill()
+
+
+@asynccontextmanager
+async def pair(outside: Outside) -> AsyncGenerator[tuple[Region, Region]]:
+    """Yield a cluster that schedules, and its standby."""
+    async with region(outside) as east, region(outside) as west:
+        east.partner, west.partner = west, east
+        await east.catalog.pairings.begin(standby=False)
+        east.start()
+        west.start()
+        yield east, west
