@@ -133,7 +133,7 @@ class StandbyRoutes:
         if mirror.pairing is None and self._services.settings().standby_of:
             raise Problem(503, "its leader has yet to find out whether it stands by", headers={"Retry-After": "1"})
         await self._pairings.meet(inquiry.stance)
-        return answer(request, bulletin(mirror, self._mine, inquiry.after, self._services.now()))
+        return answer(request, bulletin(mirror, self._mine, inquiry, self._services.now()))
 
     async def _settled(self) -> None:
         """Wait for the leader. If it takes too long, the response says that the switch is still going on."""

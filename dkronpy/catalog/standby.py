@@ -13,7 +13,7 @@ from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.writing import Writer, guard
 from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.job import JobState, Leftovers
-from dkronpy.model.standby import BY, Bulletin, Pairing, Promotion, Stance, gives_way, stood_down, with_shared
+from dkronpy.model.standby import BY, Bulletin, Inquiry, Pairing, Promotion, Stance, gives_way, stood_down, with_shared
 from dkronpy.planning.backfills import of_backfill
 from dkronpy.store.contract import Put
 
@@ -93,30 +93,32 @@ def shared_records(mirror: Mirror) -> Iterator[tuple[AnyKind, Any, Versioned[Any
                 yield kind, id, record
 
 
-def _changed_records(mirror: Mirror, after: int) -> tuple[dict[str, str], int]:
-    """Return the JSON of the shared records that were written after a revision, by their key without the keyspace, and
-    the number of all."""
-    keys, changed, total = mirror.keys, dict[str, str](), 0
-    for kind, id, record in shared_records(mirror):
-        total += 1
-        if record.revision > after:
-            value = record.value.storable if kind is keys.job else record.value
-            if kind is keys.state:
-                value = with_shared(JobState(), record.value)
-            elif kind is keys.zone:
-                value = record.value.pinned
-            changed[kind.key(id).removeprefix(keys.root)] = encode(value).decode()
-    return changed, total
+def relative_key(keys: Keys, kind: AnyKind, id: Any) -> str:
+    """Return a record's key without the keyspace, which may differ between the clusters."""
+    return kind.key(id).removeprefix(keys.root)
 
 
 # ---- What a cluster tells the other one.
 
 
-def bulletin(mirror: Mirror, mine: Pairing, after: int | None, now: int) -> Bulletin:
-    """Return the response to an inquiry that wants the records `after` a revision."""
+def bulletin(mirror: Mirror, mine: Pairing, inquiry: Inquiry, now: int) -> Bulletin:
+    """Return the response to an inquiry. `mine` is this cluster's record."""
+    keys, after = mirror.keys, inquiry.after
     if after is not None and after > mirror.revision:  # this server lags, or the store was restored
         after = 0
-    records, total = (dict[str, str](), 0) if after is None else _changed_records(mirror, after)
+    total, changed = 0, list[tuple[AnyKind, Any, Versioned[Any]]]()
+    if after is not None:
+        for entry in shared_records(mirror):
+            total += 1
+            if entry[2].revision > after:
+                changed.append(entry)
+    more = 0 < inquiry.most < len(changed)
+    until = sorted(record.revision for *_, record in changed)[inquiry.most - 1] if more else mirror.revision
+    records = {
+        relative_key(keys, kind, id): _sent(keys, kind, record.value)
+        for kind, id, record in changed
+        if not more or record.revision <= until
+    }
     cursor = None if mirror.cursor is None else mirror.cursor.value
     stopped = mine.standby and not mine.pending
     own_states = mine.standby == mine.pending  # it schedules, or its leader has yet to stop
@@ -125,14 +127,27 @@ def bulletin(mirror: Mirror, mine: Pairing, after: int | None, now: int) -> Bull
         stopped=stopped,
         decided=mine.position(cursor),
         now=now,
-        revision=mirror.revision,
+        revision=until,
         records=records,
         whole=after == 0,
         total=total,
+        more=more,
+        keys=[relative_key(keys, kind, id) for kind, id, _ in shared_records(mirror)] if inquiry.keys else None,
         notified=cursor.notified if own_states and cursor is not None else mine.notified,
         leftovers=_leftovers(mirror) if stopped else {},
         backfilling=_backfilling(mirror) if stopped else (),
     )
+
+
+def _sent(keys: Keys, kind: AnyKind, value: Any) -> str:
+    """Return the JSON of a record as the other cluster gets it."""
+    if kind is keys.job:
+        value = value.storable
+    elif kind is keys.state:
+        value = with_shared(JobState(), value)
+    elif kind is keys.zone:
+        value = value.pinned
+    return encode(value).decode()
 
 
 def _leftovers(mirror: Mirror) -> dict[str, Leftovers]:

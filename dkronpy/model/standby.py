@@ -89,6 +89,10 @@ class Inquiry(msgspec.Struct, frozen=True, gc=False):
 
     stance: Stance
     after: int | None = None
+    most: int = 0
+    """About how many records the response may have; 0: any number."""
+    keys: bool = False
+    """Whether it also wants the keys of all records, to find those that were deleted."""
 
 
 class Bulletin(msgspec.Struct, frozen=True, gc=False):
@@ -103,9 +107,12 @@ class Bulletin(msgspec.Struct, frozen=True, gc=False):
     records: dict[str, str] = {}
     """The JSON of the records, by their key without the keyspace."""
     whole: bool = False
-    """Whether these are all records."""
+    """Whether the records begin with the oldest."""
     total: int = 0
     """The number of all records. It shows that some were deleted."""
+    more: bool = False
+    """Whether records after `revision` are left for the next response."""
+    keys: list[str] | None = None
     notified: int | None = None
     """The `Cursor.notified` that belongs to the states."""
     leftovers: dict[str, Leftovers] = {}

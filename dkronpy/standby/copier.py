@@ -16,15 +16,17 @@ from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import AnyKind, encode
 from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.secrets import JobSecrets, Sealing
-from dkronpy.catalog.standby import shared_kinds, shared_records
+from dkronpy.catalog.standby import relative_key, shared_kinds, shared_records
 from dkronpy.catalog.writing import Writer, first_names, guard
 from dkronpy.model.job import Job, JobState
-from dkronpy.model.standby import BY, Bulletin, Pairing, with_counters
+from dkronpy.model.standby import BY, Bulletin, Inquiry, Pairing, Stance, with_counters
 from dkronpy.standby.rules import Copied
 from dkronpy.store.contract import Delete, Guard, Operation, Put, Store, TooLarge
 
 AT_ONCE: Final = 32
 """Records that are written at the same time."""
+PAGE: Final = 10_000
+"""Records in a bulletin. A response that takes too long counts as silence."""
 
 _UNREADABLE: Final = "this release can't read {}: upgrade this cluster"
 _TOO_LARGE: Final = "this cluster's store can't hold {}: make it smaller"
@@ -55,10 +57,15 @@ class Copier(Writer):
         self._owners = {mirror.keys.channel.name: Channels.owner, mirror.keys.secret.name: JobSecrets.owner}
         self.revision = 0
         """The revision of the other store after which changes are needed; 0 if all records are."""
+        self._needs_keys = False
         self._known: set[str] = set()
         """The keys of the other cluster."""
         self._due: dict[str, str | None] = {}
         """The records that may differ here, by key; None if the other cluster has no such record."""
+
+    def inquiry(self, stance: Stance) -> Inquiry:
+        """Return the request for the next bulletin."""
+        return Inquiry(stance, self.revision, PAGE, self._needs_keys)
 
     async def copy(self, bulletin: Bulletin, mine: Versioned[Pairing]) -> Copied | None:
         """Write what differs, as long as this cluster's record is `mine`. Return None if it takes another bulletin to
@@ -81,16 +88,25 @@ class Copier(Writer):
         return Copied(tuple(problem.format(first_names(keys)) for problem, keys in left.items()), unseen)
 
     def _take(self, bulletin: Bulletin) -> bool:
-        """Note what has changed. Return false if records were deleted, which only a whole bulletin names."""
+        """Note what has changed. Return false if more is to come, or if records were deleted. The keys of all records
+        then show which, or else a whole copy does."""
         self._only_counters = bulletin.only_counters
         if bulletin.whole:
             self._known.clear()
-            root = self._keys.root
-            self._due = {kind.key(id).removeprefix(root): None for kind, id, _ in shared_records(self._mirror)}
+            self._due = {relative_key(self._keys, kind, id): None for kind, id, _ in shared_records(self._mirror)}
         self._known.update(bulletin.records)
         self._due.update(bulletin.records)
+        self.revision = bulletin.revision
+        if bulletin.more:
+            return False
+        if bulletin.keys is not None:
+            gone = self._known.difference(bulletin.keys)
+            self._known -= gone
+            self._due.update(dict.fromkeys(gone))
         complete = len(self._known) == bulletin.total
-        self.revision = bulletin.revision if complete else 0
+        if not complete and self._needs_keys:
+            self.revision = 0
+        self._needs_keys = not (complete or self._needs_keys)
         return complete
 
     async def _write(self, key: str, fence: Guard, unseen: Collection[str]) -> str:
@@ -137,7 +153,7 @@ class Copier(Writer):
     def _was_deleted(self, key: str, record: Any) -> bool:
         """Whether the other cluster has deleted a record that it lacks. Otherwise it has never had it, and it stays."""
         deletion = self._keys.deletion
-        text = self._due.get(deletion(key).removeprefix(self._keys.root))
+        text = self._due.get(relative_key(self._keys, deletion, key))
         return record.by == BY or (text is not None and deletion.decode(text).at >= record.since)
 
     def _is_locked(self, kind: AnyKind, name: str, record: Any) -> bool:

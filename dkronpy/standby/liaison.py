@@ -54,6 +54,8 @@ class Liaison:
         self._leading = leading
         self._partner = Partner(settings.standby_of, settings.standby_token)
         self._silence = rules.Silence()
+        self._since = 0
+        """Since when this cluster has had its role, as of the last exchange. A new role begins with a whole copy."""
         self._unfit: list[str] = []
         self._review_at = 0.0
         """When (monotonic) to compute `_unfit` again."""
@@ -99,8 +101,10 @@ class Liaison:
         """Ask the other cluster, and act on the response. Return false if that has to be repeated. Raises StoreError
         and JobError."""
         mine, now = stored.value, self._catalog.now
-        after = None if not mine.standby else self._copier.revision if mine.copied else 0
-        answer = await self._partner.exchange(Inquiry(rules.claim(mine, now()), after))
+        if mine.since != self._since:
+            self._since, self._copier.revision = mine.since, 0
+        claim = rules.claim(mine, now())
+        answer = await self._partner.exchange(self._copier.inquiry(claim) if mine.standby else Inquiry(claim))
         if isinstance(answer, Bulletin):
             answer = rules.objection(mine, answer.stance) or answer
         self._silence.note(time.monotonic_ns(), silent=isinstance(answer, rules.Setback) and answer.silent)

@@ -44,7 +44,7 @@ def alarms(agent: Agent) -> set[str]:
 
 def broken(agent: Agent) -> dict[str, str | None]:
     """Return the jobs that are broken, each with who has taken it."""
-    return {one["job"]: one["silence"] and one["silence"]["by"] for one in agent.get("/v1/overview")["outages"]}
+    return {one["job"]: one["silence"] and one["silence"]["created_by"] for one in agent.get("/v1/overview")["outages"]}
 
 
 def runs_on(agent: Agent) -> None:

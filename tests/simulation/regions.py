@@ -111,7 +111,7 @@ class Region:
         if self._server is None or not self.reachable or self.mirror.pairing is None:
             return Setback("no answer", silent=True)
         await self.catalog.pairings.meet(inquiry.stance)
-        answer = bulletin(self.mirror, self.mirror.pairing.value, inquiry.after, time.time_ns())
+        answer = bulletin(self.mirror, self.mirror.pairing.value, inquiry, time.time_ns())
         return msgspec.convert(msgspec.json.decode(msgspec.json.encode(answer)), Bulletin)
 
     async def promote(self) -> None:

@@ -17,7 +17,7 @@ from dkronpy.catalog.keys import encode
 from dkronpy.catalog.secrets import Sealing
 from dkronpy.catalog.standby import bulletin
 from dkronpy.config import Scope, Token
-from dkronpy.model.standby import Pairing
+from dkronpy.model.standby import Inquiry, Pairing, Stance
 from dkronpy.standby.copier import Copier
 from dkronpy.store.contract import Delete, Put
 from tests.integration.api.conftest import SECOND, problem
@@ -234,7 +234,7 @@ async def test_a_standby_keeps_the_verdict_of_the_cluster_that_knows_the_owners(
     await cluster.admin.delete("/v1/tokens/ben")
     async with api_node(tmp_path / "west", tokens=TOKENS) as west, browser(west) as api:
         await west.catalog.pairings.begin(standby=True)
-        whole = bulletin(east.mirror, Pairing("east"), 0, 0)
+        whole = bulletin(east.mirror, Pairing("east"), Inquiry(Stance.of(Pairing("west")), 0), 0)
         assert west.mirror.pairing is not None
         copier = Copier(west.store, west.mirror, west.catalog.now, Sealing(list))
         assert await copier.copy(whole, west.mirror.pairing) is not None

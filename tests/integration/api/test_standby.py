@@ -48,7 +48,7 @@ class Regions:
             assert response.ok, await response.text()
 
     async def bulletin(self) -> Bulletin:
-        bulletin = await self.partner.exchange(Inquiry(STANCE, self.copier.revision))
+        bulletin = await self.partner.exchange(self.copier.inquiry(STANCE))
         assert isinstance(bulletin, Bulletin), bulletin
         return bulletin
 
@@ -117,6 +117,33 @@ async def test_the_copy_has_what_jobs_need_and_follows_deletions(regions: Region
     await regions.send("POST", "/v1/jobs", job("z"))
     await regions.copy()
     assert [edit.job is None for edit in await west.catalog.jobs.edits("z")] == [False, True, False]
+
+
+async def test_a_large_copy_comes_in_pages_and_a_deletion_does_not_repeat_it(
+    regions: Regions, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("dkronpy.standby.copier.PAGE", 2)
+    mine, sent = regions.west.mirror.pairing, []
+    assert mine is not None
+    for name in "abcde":
+        await regions.send("POST", "/v1/jobs", job(name))
+    while not sent or await regions.copier.copy(sent[-1], mine) is None:
+        sent.append(await regions.bulletin())
+        if len(sent) == 1:
+            await regions.send("DELETE", "/v1/jobs/a")
+    assert [[*one.records] for one in sent] == [["jobs/a", "jobs/b"], ["jobs/c", "jobs/d"], ["jobs/e", "states/a"], []]
+    assert [*regions.west.mirror.jobs] == [*"bcde"]
+
+
+async def test_a_whole_copy_finds_deletions_if_the_other_cluster_sends_no_keys(regions: Regions) -> None:
+    mine = regions.west.mirror.pairing
+    assert mine is not None
+    await regions.send("PUT", "/v1/groups/a", {"max": 2})
+    await regions.copy()
+    await regions.send("DELETE", "/v1/groups/a")
+    for _ in range(3):
+        copied = await regions.copier.copy(msgspec.structs.replace(await regions.bulletin(), keys=None), mine)
+    assert (copied, records(regions.west, "groups")) == (Copied(), {})
 
 
 async def test_the_copy_has_the_time_zone_whatever_its_own_host_has(regions: Regions) -> None:
