@@ -156,22 +156,7 @@ class Leadership:
         election = self._election
         if election is None or election.raft is None or not election.won:
             return None
-        raft, now = election.raft, time.monotonic()
-        if self._other_leader(raft, now) is not None or (self._another_renews(now) and not self._knows_of_end(now)):
-            return None
-        return raft.term
-
-    def _another_renews(self, now: float) -> bool:
-        """Whether the newest claim is another server's, and this one has seen its lease change lately."""
-        stored = self._mirror.epoch
-        another = stored is not None and stored.value.node != self._name
-        return another and self._lease is not None and self._claims.fresh(now, FRESH)
-
-    def _knows_of_end(self, now: float) -> bool:
-        """Whether this server's election shows that the leader is gone or gives way, whatever the lease says."""
-        raft, stored = None if self._election is None else self._election.raft, self._mirror.epoch
-        given = raft is not None and stored is not None and raft.given_by == stored.value.node
-        return given or self._claims.was_in_touch(now)
+        return election.raft.term if self._other_leader(election.raft, time.monotonic()) is None else None
 
     def _other_leader(self, raft: Raft, now: float) -> str | None:
         """Return the leader if it is another server and is healthy. This server then does not claim, even if elected: a
@@ -191,8 +176,6 @@ class Leadership:
             election.tick(group, eligible=eligible, led=self._mirror.epoch is not None)
             if election.raft is not None:
                 now = time.monotonic()
-                if self._other_leader(election.raft, now) is not None:
-                    self._claims.heard(now)
                 self._return_election(election.raft, now)
                 if eligible and not self._claiming and self._claims.due(now, self._won()):
                     self._may_claim.set()
@@ -244,7 +227,7 @@ class Leadership:
             return None
         self._claims.claimed(begun, won)
         try:
-            guards = await (self._permitted_claim(begun) if permitted else self._expired_lease())
+            guards = () if permitted else await self._expired_lease()
             if guards is None:
                 return None
             epoch = await claim(self._store, self._keys, self._name, time.time_ns, guards, seen=self._highest)
@@ -259,19 +242,6 @@ class Leadership:
         self._renewed = begun
         return epoch
 
-    async def _permitted_claim(self, now: float) -> Sequence[Guard] | None:
-        """Return the guards of a claim that an election permits. Return None if this server has to watch another one's
-        lease first. Raises the store's errors."""
-        if self._election is None or self._knows_of_end(now):
-            return ()
-        entry = await self._store.get(self._keys.epoch())  # the mirror of a server that was away may be behind
-        if entry is not None and self._keys.epoch.decode(entry.value).node == self._name:
-            return (Guard(entry.key, entry.revision),)
-        guards = await self._expired_lease()
-        if guards is None:
-            self._claims.permit_again()
-        return guards
-
     async def _expired_lease(self) -> Sequence[Guard] | None:
         """Return the guards of a claim that an expired lease permits: nobody has renewed it or claimed the lead since.
         Return None if it was renewed after all, and this server has yet to read that change, for example because it was
@@ -279,10 +249,8 @@ class Leadership:
         expired, epoch = self._lease, self._mirror.epoch  # the watch may replace both during the read
         entry = await self._store.get(self._keys.lease())
         lease = None if entry is None else self._keys.lease.decode(entry.value)
-        released = lease is not None and lease.released and epoch is not None and lease.epoch == epoch.value.epoch
-        if lease != expired and not released:
+        if lease != expired:
             self._lease = lease
-            self._claims.saw(time.monotonic())
             return None
         return Guard(self._keys.lease(), 0 if entry is None else entry.revision), guard(self._keys.epoch(), epoch)
 

@@ -7,7 +7,7 @@ import random
 
 import pytest
 
-from dkronpy.election.claims import FRESH, LEASE
+from dkronpy.election.claims import LEASE
 from dkronpy.store.contract import renews
 from tests.conftest import seeds
 from tests.support.memory_store import Fault
@@ -226,7 +226,6 @@ def test_a_leader_that_may_no_longer_lead_is_replaced() -> None:
 def test_a_leader_killed_before_its_election_is_replaced_at_once() -> None:
     async def main() -> None:
         servers = Servers("s1", "s2", "s3")
-        await settled_follower(servers)
         leader = await part(servers)
         await leader.kill()
         assert await servers.until(servers.leader, 10) < 0.5
@@ -305,85 +304,6 @@ def test_an_isolated_server_claims_nothing_while_another_leads() -> None:
         lonely._members = lonely.election._servers = list
         await asyncio.sleep(15)
         assert servers.leader() is leader
-        await servers.close()
-
-    run(main())
-
-
-async def settled_follower(servers: Servers) -> tuple[Server, Server]:
-    """Return the leader and another server, after they have worked together for a while."""
-    leader = await servers.wait_for_leader()
-    await asyncio.sleep(3)
-    return leader, next(server for server in servers.servers.values() if server is not leader)
-
-
-def test_a_returning_server_that_has_not_met_the_others_yet_claims_nothing() -> None:
-    async def main() -> None:
-        servers = Servers("s1", "s2", "s3")
-        leader, returning = await settled_follower(servers)
-        await returning.kill()
-        await asyncio.sleep(10)
-        returning = servers.start(returning.name, 1)
-        returning.election._servers = list
-        await servers.until(lambda: returning.election.won, 2)
-        await asyncio.sleep(10)
-        returning.election._servers = returning._members
-        await servers.until(lambda: servers.elected() == leader.name, 5)
-        assert len(servers.terms) == 1
-        await servers.close()
-
-    run(main())
-
-
-@pytest.mark.parametrize("restarted", [True, False])
-def test_a_returning_server_whose_connection_to_the_leader_fails_claims_nothing(restarted: bool) -> None:
-    """A server that was frozen reads the leader's old messages, and then finds the connection closed."""
-
-    async def main() -> None:
-        servers = Servers("s1", "s2", "s3")
-        leader, returning = await settled_follower(servers)
-        if restarted:
-            await returning.kill()
-            await asyncio.sleep(10)
-            returning = servers.start(returning.name, 3)
-        else:
-            servers.unheard.add(returning.name)
-            await asyncio.sleep(10)
-            servers.unheard.clear()
-        await servers.until(lambda: returning.election.leader == leader.name, 2)
-        await asyncio.sleep(0.2)
-        servers.apart = {leader.name, returning.name}
-        await servers.until(lambda: returning.election.won, 2)
-        await asyncio.sleep(2)
-        servers.apart = set()
-        await servers.until(lambda: servers.elected() == leader.name, 5)
-        assert len(servers.terms) == 1
-        await servers.close()
-
-    run(main())
-
-
-def test_a_returning_server_replaces_a_leader_that_has_died_meanwhile() -> None:
-    async def main() -> None:
-        servers = Servers("s1", "s2", "s3")
-        _, returning = await settled_follower(servers)
-        await servers.close()
-        servers.known = [returning.name]
-        servers.start(returning.name, 1)
-        assert await servers.until(servers.leader, 10) < FRESH + 1
-        await servers.close()
-
-    run(main())
-
-
-def test_a_leader_that_is_restarted_alone_leads_again_at_once() -> None:
-    async def main() -> None:
-        servers = Servers("s1")
-        await servers.wait_for_leader()
-        await asyncio.sleep(3)
-        await servers.close()
-        servers.start("s1", 1)
-        assert await servers.until(servers.leader, 10) < 1
         await servers.close()
 
     run(main())
