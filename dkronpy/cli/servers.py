@@ -92,7 +92,7 @@ def show_store(context: Context, _arguments: Namespace) -> Exit:
             Column("SNAPSHOT", lambda member: show_relative(member["snapshot_at"], context.now), rank=5),
             Column("PROBLEM", lambda member: member["problem"], rank=1),
         ),
-        ("node", "state", "url", "version", "size", "snapshot_at", "problem", "revision", "decided_until"),
+        ("node", "state", "url", "version", "size", "snapshot_at", "problem"),
     )
     if context.output.form.structured:
         context.output.data(store)
