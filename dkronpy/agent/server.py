@@ -214,7 +214,7 @@ class Server:
 
     async def needs_others(self) -> None:
         """Return once `ready` depends on other servers."""
-        if self.replication is None or self.replication.alone:
+        if self.replication is None or await self.replication.starts_alone():
             await self._successor.waiting.wait()
 
     def waits_for(self) -> str:

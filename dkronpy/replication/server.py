@@ -143,10 +143,22 @@ class Replication:
                 here.note(replace(membership, cluster=membership.cluster or new_id()))
             elif settings.bootstrap_expect > 1:
                 await here.etcd.program(membership)
-            elif not (here.me.joins or membership.cluster or settings.job_dir):
+            elif self._knows_nobody() and settings.job_dir is None:
                 await self._found()
         self._looked_around = membership.stage is Stage.NEW or not (here.me.joins or self._neighbours.gossip.missing())
         self._review()
+
+    def _knows_nobody(self) -> bool:
+        here = self.here
+        expects = here.me.joins or here.settings.bootstrap_expect > 1
+        return not (expects or here.membership.cluster or here.survey.addresses)
+
+    async def starts_alone(self) -> bool:
+        """Return whether this server needs no other one for its store. A new server with a job directory only knows
+        that after a moment, in which a cluster may find it."""
+        while self.here.membership.stage is Stage.NEW and self._knows_nobody():  # noqa: ASYNC110
+            await asyncio.sleep(HURRY)
+        return self.alone
 
     async def step_out(self, *, for_good: bool) -> None:
         """Stay in this stage, and prepare the other members for this server's stop."""
