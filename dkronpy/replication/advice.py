@@ -35,8 +35,7 @@ class ClusterView:
     @property
     def absent(self) -> list[str]:
         """The voters whose etcd does not work."""
-        working = {member.name for member in self.members if member.quorum}
-        return [name for name in self.me.voters if name not in working]
+        return rules.absent(self.me, self.members)
 
     @property
     def unhealthy(self) -> list[Standing]:

@@ -264,10 +264,10 @@ def why_diverged(me: Standing, others: Sequence[Standing]) -> str | None:
 # ---- Members leave, and take turns.
 
 
-def absent(membership: Membership, members: Sequence[Standing]) -> list[str]:
-    """Return the voters that are not among these members with a working etcd."""
+def absent(server: Membership | Standing, members: Sequence[Standing]) -> list[str]:
+    """Return the voters of a server's store that are not among these members with a working etcd."""
     working = {member.name for member in members if member.quorum}
-    return [name for name in membership.voters if name not in working]
+    return [name for name in server.voters if name not in working]
 
 
 def tolerated(voters: int, missing: int) -> int:
