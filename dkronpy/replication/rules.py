@@ -164,8 +164,10 @@ def why_give_up(me: Standing, others: Sequence[Standing], *, replaceable: bool =
 
 
 def why_end(me: Standing, others: Sequence[Standing]) -> str | None:
-    """Return why this single server has to end: it was meant to join a cluster, but has a store in use."""
-    meant_for = expecting(me, others) or (stronger_rivals(me, others) if me.joins else [])
+    """Return why this single server has to end: it was meant to join a cluster, but has a store in use. A cluster
+    with an unused store gives way to it instead."""
+    stronger = stronger_rivals(me, others)
+    meant_for = [member for member in expecting(me, others) if member in stronger] or (stronger if me.joins else [])
     return two_stores(meant_for[0], me) if meant_for else None
 
 
@@ -185,23 +187,22 @@ def why_not_lead(me: Standing, others: Sequence[Standing]) -> str | None:
 def about_rivals(me: Standing, others: Sequence[Standing]) -> str:
     """Return a warning if another server keeps a store of its own that is in use, or nothing."""
     rival = next((rival for rival in rivals(me, others) if rival.used), None)
-    if rival is None:
-        return ""
-    gives_way = rival in stronger_rivals(me, others) and (rival.works or not me.works)
-    return two_stores(rival, me if gives_way or not me.works else rival)
+    return "" if rival is None else two_stores(rival, me, gives_way=rival in stronger_rivals(me, others))
 
 
-def two_stores(rival: Standing, weaker: Standing) -> str:
-    """Return what is wrong if there is this rival, and the fix. Both sides name the same `weaker` server."""
+def two_stores(rival: Standing, me: Standing, *, gives_way: bool = True) -> str:
+    """Return what is wrong if there is this rival, and the fix. Both sides name the same server to be emptied. Neither
+    names one while the stronger store does not work: it may be a leftover, or have the only good data."""
     if rival.stage is Stage.OUTSIDE:
         return (
             f"{rival.name} is also a server, but uses another --backend, or a release that can't share an embedded "
             "store: give all servers the same backend and release, or start one of them without --server"
         )
+    stronger, weaker = (rival, me) if gives_way else (me, rival)
+    hint = f" (probably {weaker.name})" if stronger.works else ""
     return (
         f"{rival.name} is also a server, but has jobs or settings of its own, and two stores can't be merged: choose "
-        f"one, and start the servers of the other with a new, empty --data-dir (probably {weaker.name}), or without "
-        "--server"
+        f"one, and start the servers of the other with a new, empty --data-dir{hint}, or without --server"
     )
 
 

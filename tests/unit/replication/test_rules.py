@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import re
 
 import pytest
 
@@ -73,6 +74,29 @@ def test_a_new_store_gives_way_to_the_cluster_that_has_a_place_in_its_name():
     assert "empty --data-dir (probably s1)" in rules.why_end(replaced, cluster)
     assert "does not lead" in rules.why_not_lead(replaced, cluster)
     assert rules.why_not_lead(cluster[0], [cluster[1], replaced]) is None
+
+
+def test_a_store_in_use_does_not_end_for_an_unused_cluster_that_has_a_place_in_its_name():
+    replaced, cluster = alone("s1", cluster="other"), [member("s2", used=False), member("s3", used=False)]
+    assert rules.why_end(replaced, cluster) is None
+    assert "unused" in rules.why_give_up(cluster[0], [cluster[1], replaced])
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "named"),
+    [
+        (alone("s1", cluster="other", joins=True), member("s2"), {"s1"}),
+        (alone("s1", cluster="c", joins=True), member("s2", etcd=None), set()),
+        (member("s1", etcd=None, era="other"), member("s2", etcd=None), set()),
+    ],
+)
+def test_the_messages_about_two_stores_only_name_one_to_empty_if_the_other_works(first, second, named):
+    messages = [
+        rule(me, others) or ""
+        for me, others in views([first, second])
+        for rule in (rules.about_rivals, rules.why_not_lead, rules.why_end)
+    ]
+    assert {name for message in messages for name in re.findall(r"probably (\w+)", message)} == named
 
 
 def test_a_disk_from_before_the_cluster_grew_joins_it():
