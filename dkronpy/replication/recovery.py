@@ -19,7 +19,7 @@ from dkronpy.model.records import Cursor, Pause
 from dkronpy.planning.fires import count_fires, readable_schedule
 from dkronpy.replication import advice
 from dkronpy.replication.control import Recover, RecoveryPlan, Survivor
-from dkronpy.replication.files import ReplicationError, Stage
+from dkronpy.replication.files import Membership, ReplicationError, Stage
 from dkronpy.replication.situation import TICK, Situation
 from dkronpy.replication.snapshots import copy_store, pages_of, pages_on_disk, progress_on_disk, write_store
 from dkronpy.store.contract import Delete, Put, Store, StoreError
@@ -70,6 +70,15 @@ def _late_fires(job: Job, cursor: Cursor, now: int) -> int:
         return 0
     count = count_fires(job, schedule, max(cursor.after(job.name), job.since, now - job.catchup.window), now)
     return min(count, 1) if job.catchup.policy is CatchupPolicy.LATEST else count
+
+
+def latest_membership(here: Situation) -> Membership:
+    """Return the cluster to recover, with its highest generation. A new machine knows it from the other servers."""
+    if not here.membership.cluster:
+        known = max([here.me, *here.survey.others], key=lambda server: (bool(server.cluster), server.generation))
+        here.membership = replace(here.membership, cluster=known.cluster, generation=known.generation)
+    here.note_recoveries()
+    return here.membership
 
 
 async def recovered_store(here: Situation, request: Recover) -> Path:

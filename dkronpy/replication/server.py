@@ -11,9 +11,8 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import time
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import AsyncExitStack, suppress
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
@@ -27,19 +26,19 @@ from dkronpy.replication import advice, consistency, control, meeting, recovery,
 from dkronpy.replication.advice import ClusterView
 from dkronpy.replication.control import Recover, RecoveryPlan
 from dkronpy.replication.files import Membership, ReplicationError, Stage, new_id
+from dkronpy.replication.growth import Growth
 from dkronpy.replication.history.history import ReplicatedHistory
 from dkronpy.replication.joining import find_seat, objection
 from dkronpy.replication.member import Seatholder
 from dkronpy.replication.roster import Roster
 from dkronpy.replication.rules import Standing
 from dkronpy.replication.situation import HURRY, TICK, Situation
-from dkronpy.replication.snapshots import pages_on_disk, write_store
+from dkronpy.replication.snapshots import keep_records
 from dkronpy.replication.store import first_revision
 from dkronpy.replication.survey import (
     AskSeat,
     CheckSeat,
     Compare,
-    Denied,
     Fingerprint,
     Look,
     NotYet,
@@ -58,8 +57,6 @@ STEPPING_OUT: Final = 5.0
 """Seconds that a server has to give up its seat when it stops."""
 LOCKING_OUT: Final = 20.0
 """Seconds to wait until the members have restarted their etcd without a removed key. Clients wait for 30."""
-PROGRESS: Final = 3.0
-"""Seconds between two messages about how far the store has moved."""
 _NOT_OWN_ISSUES: Final = ("store", "lead", "leader")
 """The parts whose faults a server tells otherwise, or that are those of the whole cluster."""
 
@@ -95,11 +92,7 @@ class Replication:
         self.here = situation
         self._neighbours = neighbours
         self._roster = Roster(situation)
-        self._asked = False
-        """Whether a server waits for this one to start an etcd."""
-        self._growth_failed = ""
-        self._growth_progress = ""
-        """How far the store has moved, if that takes a while."""
+        self._growth = Growth(situation, neighbours.history, self._use)
         self._stage: asyncio.Timeout | None = None
         """Expires to end the work of the current stage."""
         self._recovery: _Recovery | None = None
@@ -275,7 +268,7 @@ class Replication:
             if (reply := objection(here, request)) is not None:
                 return reply
             if self.alone:
-                return self._ask_to_grow()
+                return self._growth.ask()
         if here.membership.stage is not Stage.MEMBER or not here.quorum:
             return NotYet(f"{here.name}: {here.problem or 'its etcd is starting'}")
         try:
@@ -288,15 +281,6 @@ class Replication:
                     return await self._roster.admit(request)
         except (StoreError, OSError) as error:
             return NotYet(f"{here.name}: {error}")
-
-    def _ask_to_grow(self) -> Reply:
-        here = self.here
-        if failure := self._growth_failed:
-            self._growth_failed = ""
-            return Denied(f"{here.name} can't share its store: {failure}")
-        self._asked = True
-        here.wake()
-        return NotYet(f"{here.name} moves its store to etcd{self._growth_progress}")
 
     # ---- the stages
 
@@ -390,21 +374,8 @@ class Replication:
             await before.close()
         here.directory.mark_store_as_moved()
         await here.etcd.stop(at_once=True)
-        if former.stage is Stage.ALONE or (former.settled and await self._keep_records()):
+        if former.stage is Stage.ALONE or (former.settled and await keep_records(here.directory)):
             log.info("what this server had until now is in %s", here.directory.old_store)
-
-    async def _keep_records(self) -> bool:
-        """Save what this server's stopped etcd has in a file that `recover --snapshot` can read: some of it may be on
-        no other server. Return whether that has worked."""
-        directory = self.here.directory
-        if not directory.has_etcd_data():
-            return False
-        try:
-            directory.keep_as_old_store(await write_store(directory.path, pages_on_disk(directory)))
-        except (ReplicationError, StoreError, OSError) as error:
-            log.warning("can't save the records that this server had: %s", error)
-            return False
-        return True
 
     # ---- new
 
@@ -439,59 +410,10 @@ class Replication:
                 raise ReplicationError(reason)
             if others or before:
                 neighbours.seated()
-            if self._asked:
-                await self._try_to_grow()
+            if self._growth.asked:
+                await self._growth.attempt()
             else:
                 await here.pause(TICK)
-
-    async def _try_to_grow(self) -> None:
-        here = self.here
-        try:
-            await self._grow()
-        except (ReplicationError, StoreError, HistoryError, OSError) as error:
-            if not self.alone:
-                raise
-            log.error("another server can't join: %s", error)
-            self._growth_failed = str(error)
-            await here.etcd.stop(at_once=True)
-            if self._neighbours.history is not None:
-                await self._neighbours.history.end()
-        finally:
-            self._asked, self._growth_progress = False, ""
-
-    async def _grow(self) -> None:
-        """Move the store to a new etcd, of which this server is the only member."""
-        here, etcd, history = self.here, self.here.etcd, self._neighbours.history
-        program = await etcd.program(Membership())
-        await etcd.prepare()
-        log.info("another server asks to join: moving the store to etcd %s", program.version)
-        here.directory.set_etcd_data_aside()
-        cluster, generation = here.membership.cluster, here.membership.generation
-        grown = Membership(Stage.MEMBER, cluster, generation, era=new_id(), version=program.version)
-        await etcd.start(program, grown, new=True)
-        await etcd.leading()
-        seats = await etcd.client.seats(agreed=True)
-        told = time.monotonic()
-
-        def tell(copied: int) -> None:
-            nonlocal told
-            if time.monotonic() - told >= PROGRESS:
-                told, self._growth_progress = time.monotonic(), f": {copied:,} records so far, and runs start meanwhile"
-                log.info("moving the store to etcd%s", self._growth_progress)
-
-        async with AsyncExitStack() as undo:
-            store = await etcd.client.open_store()
-            undo.push_async_callback(store.close)
-            async with here.store.copied_to(store, tell):
-                if history is not None:
-                    await history.begin(grown.era)
-                here.record(replace(grown, seat=seats[0].id, settled=True, seats=seats))
-                before = self._use(store)
-                undo.pop_all()
-        log.info("the store has moved to etcd: fires wait until this server has read it again")
-        here.snapshot = 0
-        if before is not None:
-            await before.close()
 
     # ---- member
 
@@ -524,7 +446,7 @@ class Replication:
             directory.set_store_aside()
             draft.rename(directory.store)
             store = await self._opened_file()
-            here.record(self._latest_membership().recovered())
+            here.record(recovery.latest_membership(here).recovered())
         except (ReplicationError, StoreError, OSError) as error:
             pending.done.set_exception(ReplicationError(str(error)))
             return
@@ -535,12 +457,3 @@ class Replication:
         await here.etcd.stop(at_once=True)
         directory.set_etcd_data_aside()
         pending.done.set_result(None)
-
-    def _latest_membership(self) -> Membership:
-        """Return the cluster to recover, with its highest generation. A new machine knows it from the other servers."""
-        here = self.here
-        if not here.membership.cluster:
-            known = max([here.me, *here.survey.others], key=lambda server: (bool(server.cluster), server.generation))
-            here.membership = replace(here.membership, cluster=known.cluster, generation=known.generation)
-        here.note_recoveries()
-        return here.membership

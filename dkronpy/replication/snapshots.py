@@ -17,7 +17,7 @@ from dkronpy.files import bolt
 from dkronpy.replication.files import DataDirectory, ReplicationError
 from dkronpy.replication.rules import Progress
 from dkronpy.replication.store import write_all
-from dkronpy.store.contract import Store
+from dkronpy.store.contract import Store, StoreError
 from dkronpy.store.embedded.store import SqliteStore
 
 log = logging.getLogger(__name__)
@@ -122,3 +122,16 @@ def _read(file: Path, *, running: bool) -> tuple[int, Pairs]:
     last = max((revision for revision, _ in newest.values()), default=b"")
     pairs = [(key.decode(), value) for key, (revision, value) in newest.items() if len(revision) == _REVISION]
     return int.from_bytes(last[:8]), pairs
+
+
+async def keep_records(directory: DataDirectory) -> bool:
+    """Save what a server's stopped etcd has in a file that `recover --snapshot` can read: some of it may be on no
+    other server. Return whether that has worked."""
+    if not directory.has_etcd_data():
+        return False
+    try:
+        directory.keep_as_old_store(await write_store(directory.path, pages_on_disk(directory)))
+    except (ReplicationError, StoreError, OSError) as error:
+        log.warning("can't save the records that this server had: %s", error)
+        return False
+    return True

@@ -34,7 +34,7 @@ class Operator:
         self._begun = time.monotonic()
 
     def do(self, words: str, deed) -> None:
-        print(f"{time.monotonic() - self._begun:5.0f} s  {words}", flush=True)
+        print(f"{time.monotonic() - self._begun:5.0f} s  {words}", flush=True)  # noqa: T201
         deed()
         self.fleet.settle()
 

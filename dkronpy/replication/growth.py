@@ -1,0 +1,99 @@
+"""A single server moves its store from SQLite to a new etcd, because another server asks to join it."""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Callable
+from contextlib import AsyncExitStack
+from typing import Final
+
+from msgspec.structs import replace
+
+from dkronpy.history.contract import HistoryError
+from dkronpy.replication.files import Membership, ReplicationError, Stage, new_id
+from dkronpy.replication.history.history import ReplicatedHistory
+from dkronpy.replication.situation import Situation
+from dkronpy.replication.survey import Denied, NotYet
+from dkronpy.store.contract import Store, StoreError
+
+log = logging.getLogger(__name__)
+
+PROGRESS_SECONDS: Final = 3.0
+"""The time between two messages about how far the store has moved."""
+
+
+class Growth:
+    """`use` is given the new store, and returns the one before."""
+
+    def __init__(
+        self, situation: Situation, history: ReplicatedHistory | None, use: Callable[[Store], Store | None]
+    ) -> None:
+        self._here = situation
+        self._history = history
+        self._use = use
+        self.asked = False
+        """Whether a server waits for this one to start an etcd."""
+        self._failure = ""
+        self._progress = ""
+        """How far the store has moved, if that takes a while."""
+
+    def ask(self) -> Denied | NotYet:
+        """Answer a server that asks for a seat. It learns once why the last attempt has failed."""
+        here = self._here
+        if failure := self._failure:
+            self._failure = ""
+            return Denied(f"{here.name} can't share its store: {failure}")
+        self.asked = True
+        here.wake()
+        return NotYet(f"{here.name} moves its store to etcd{self._progress}")
+
+    async def attempt(self) -> None:
+        """Grow. If that fails before the store has moved, the server stays alone."""
+        here = self._here
+        try:
+            await self._grow()
+        except (ReplicationError, StoreError, HistoryError, OSError) as error:
+            if here.membership.stage is not Stage.ALONE:
+                raise
+            log.error("another server can't join: %s", error)
+            self._failure = str(error)
+            await here.etcd.stop(at_once=True)
+            if self._history is not None:
+                await self._history.end()
+        finally:
+            self.asked, self._progress = False, ""
+
+    async def _grow(self) -> None:
+        """Move the store to a new etcd, of which this server is the only member."""
+        here, etcd = self._here, self._here.etcd
+        program = await etcd.program(Membership())
+        await etcd.prepare()
+        log.info("another server asks to join: moving the store to etcd %s", program.version)
+        here.directory.set_etcd_data_aside()
+        cluster, generation = here.membership.cluster, here.membership.generation
+        grown = Membership(Stage.MEMBER, cluster, generation, era=new_id(), version=program.version)
+        await etcd.start(program, grown, new=True)
+        await etcd.leading()
+        seats = await etcd.client.seats(agreed=True)
+        told = time.monotonic()
+
+        def tell(copied: int) -> None:
+            nonlocal told
+            if time.monotonic() - told >= PROGRESS_SECONDS:
+                told, self._progress = time.monotonic(), f": {copied:,} records so far, and runs start meanwhile"
+                log.info("moving the store to etcd%s", self._progress)
+
+        async with AsyncExitStack() as undo:
+            store = await etcd.client.open_store()
+            undo.push_async_callback(store.close)
+            async with here.store.copied_to(store, tell):
+                if self._history is not None:
+                    await self._history.begin(grown.era)
+                here.record(replace(grown, seat=seats[0].id, settled=True, seats=seats))
+                before = self._use(store)
+                undo.pop_all()
+        log.info("the store has moved to etcd: fires wait until this server has read it again")
+        here.snapshot = 0
+        if before is not None:
+            await before.close()
