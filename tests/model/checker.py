@@ -69,7 +69,7 @@ def search(model: Model[S]) -> Outcome:
     numbers = {first: 0}
     came: list[tuple[int, str]] = [(0, "")]
     before: list[list[int]] = [[]]  # for each state, those that lead to it without a fault
-    good: list[int] = []
+    good = [0] if model.good(first) else []
 
     def outcome(broken: str, number: int) -> Outcome:
         steps: list[str] = []

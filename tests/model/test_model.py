@@ -8,11 +8,12 @@ from typing import Any
 
 import pytest
 
-from tests.model import clocks, edits, leading, world
+from tests.model import clocks, edits, founding, leading, world
 from tests.model.checker import STUCK, Model, search
 from tests.model.clocks import Clocks
 from tests.model.edits import Edits
 from tests.model.firing import Firing
+from tests.model.founding import Founding
 from tests.model.leading import Leading
 
 log = logging.getLogger(__name__)
@@ -30,6 +31,10 @@ MODELS = [
     Leading(servers=3, faults=1),
     Clocks(),
     Clocks(others=True),
+    Founding(),
+    Founding(faults=2, grown=True),
+    Founding(servers=3, faults=2, grown=True),
+    Founding(servers=3, faults=2, grown=True, job_dir=True),
     pytest.param(Firing(faults=3), marks=FULL),
     pytest.param(Firing(servers=3), marks=FULL),
     pytest.param(Firing(nodes=2, faults=1), marks=FULL),
@@ -39,6 +44,9 @@ MODELS = [
     pytest.param(Leading(faults=3), marks=FULL),
     pytest.param(Clocks(end=7, faults=3), marks=FULL),
     pytest.param(Leading(servers=3), marks=FULL),
+    pytest.param(Founding(faults=2), marks=FULL),
+    pytest.param(Founding(servers=3), marks=FULL),
+    pytest.param(Founding(faults=3, grown=True), marks=FULL),
 ]
 
 KINDS: dict[type[StrEnum], type[Model[Any]]] = {
@@ -46,8 +54,9 @@ KINDS: dict[type[StrEnum], type[Model[Any]]] = {
     edits.Rule: Edits,
     leading.Rule: Leading,
     clocks.Rule: Clocks,
+    founding.Rule: Founding,
 }
-F, E, L, C = world.Promise, edits.Promise, leading.Promise, clocks.Promise
+F, E, L, C, S = world.Promise, edits.Promise, leading.Promise, clocks.Promise, founding.Promise
 NEEDED: dict[StrEnum, tuple[str, dict[str, Any]]] = {
     world.Rule.EPOCH_GUARD: (F.DEPOSED, {"faults": 1}),
     world.Rule.CURSOR_GUARD: (F.UNDONE, {"faults": 1}),
@@ -88,6 +97,17 @@ NEEDED: dict[StrEnum, tuple[str, dict[str, Any]]] = {
     clocks.Rule.ANEW: (STUCK, {}),
     clocks.Rule.ONCE: (STUCK, {}),
     clocks.Rule.FINISHED: (STUCK, {}),
+    founding.Rule.ONE_FOUNDER: (S.SECOND, {"faults": 0}),
+    founding.Rule.REMEMBERS: (S.SECOND, {"faults": 2, "grown": True}),
+    founding.Rule.WEAKER_WAITS: (S.TWO_LEADERS, {"servers": 3, "grown": True}),
+    founding.Rule.OBSOLETE: (S.TWO_LEADERS, {"servers": 3, "faults": 2, "grown": True}),
+    founding.Rule.FOLLOWS: (STUCK, {"faults": 2, "grown": True}),
+    founding.Rule.UNUSED_ONLY: (S.GIVEN_UP, {"grown": True}),
+    founding.Rule.REPLACEABLE_ONLY: (S.GIVEN_UP, {"servers": 3, "grown": True}),
+    founding.Rule.AGENTS_TELL: (STUCK, {"faults": 3, "grown": True}),
+    founding.Rule.NO_WAY_BACK: (S.POACHED, {"servers": 3, "faults": 2, "grown": True}),
+    founding.Rule.ONE_CLUSTER: (S.POACHED, {"servers": 3, "faults": 2, "grown": True}),
+    founding.Rule.MOVES_ON: (STUCK, {"faults": 2, "grown": True}),
 }
 
 
