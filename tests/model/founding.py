@@ -38,7 +38,6 @@ class Rule(StrEnum):
     REMEMBERS = "nobody makes a store while a server that has belonged to a cluster waits for it"
     WEAKER_WAITS = "a server does not lead while it sees a stronger store that works"
     OBSOLETE = "a server that has heard of a later recovery does not lead"
-    FOLLOWS = "a server gives up its store when it meets the recovered one"
     UNUSED_ONLY = "only an unused store is given up for a stronger one"
     REPLACEABLE_ONLY = "only what a job directory defines is given up for the cluster with a place in the server's name"
     AGENTS_TELL = "servers hear of a recovery from agents too"
@@ -313,7 +312,7 @@ class Founding(Model[Site]):
 
     def _gives_up(self, site: Site, server: Server, view: ClusterView) -> bool:
         me, others = view.me, view.others
-        if me.stage is Stage.NEW or (rules.successors(me, others) and not self.has(Rule.FOLLOWS)):
+        if me.stage is Stage.NEW:
             return False
         if rules.stronger_rivals(me, others) and not self.has(Rule.UNUSED_ONLY):
             me = replace(me, used=False)

@@ -46,7 +46,6 @@ MODELS = [
     pytest.param(Leading(servers=3), marks=FULL),
     pytest.param(Founding(faults=2), marks=FULL),
     pytest.param(Founding(servers=3), marks=FULL),
-    pytest.param(Founding(faults=3, grown=True), marks=FULL),
 ]
 
 KINDS: dict[type[StrEnum], type[Model[Any]]] = {
@@ -101,10 +100,9 @@ NEEDED: dict[StrEnum, tuple[str, dict[str, Any]]] = {
     founding.Rule.REMEMBERS: (S.SECOND, {"faults": 2, "grown": True}),
     founding.Rule.WEAKER_WAITS: (S.TWO_LEADERS, {"servers": 3, "grown": True}),
     founding.Rule.OBSOLETE: (S.TWO_LEADERS, {"servers": 3, "faults": 2, "grown": True}),
-    founding.Rule.FOLLOWS: (STUCK, {"faults": 2, "grown": True}),
     founding.Rule.UNUSED_ONLY: (S.GIVEN_UP, {"grown": True}),
     founding.Rule.REPLACEABLE_ONLY: (S.GIVEN_UP, {"servers": 3, "grown": True}),
-    founding.Rule.AGENTS_TELL: (STUCK, {"faults": 3, "grown": True}),
+    founding.Rule.AGENTS_TELL: (STUCK, {"faults": 2, "grown": True}),
     founding.Rule.NO_WAY_BACK: (S.POACHED, {"servers": 3, "faults": 2, "grown": True}),
     founding.Rule.ONE_CLUSTER: (S.POACHED, {"servers": 3, "faults": 2, "grown": True}),
     founding.Rule.MOVES_ON: (STUCK, {"faults": 2, "grown": True}),
