@@ -164,7 +164,8 @@ def why_needless(view: ClusterView, *, snapshot: bool) -> str | None:
     me = view.me
     if me.stage is Stage.ALONE and not me.obsolete:
         return f"{me.name} is the only server and has its store: there is nothing to recover"
-    working = [server for server in (me, *view.others) if server.quorum and not server.obsolete]
+    own = [server for server in (me, *view.others) if me.cluster in ("", server.cluster)]
+    working = [server for server in own if server.quorum and not server.obsolete]
     working += [server for server in rules.successors(me, view.others) if server not in working]
     if working and not snapshot:
         return (

@@ -80,6 +80,8 @@ class Standing(msgspec.Struct, frozen=True):
     """The members that have other records than this one at the same revision."""
     trusts_removed_key: bool = False
     """Whether its etcd still lets in members that only have a removed key."""
+    replaceable: bool = False
+    """Whether it is a single server whose store only has what its job directory defines, and would define again."""
 
     @property
     def quorum(self) -> bool:
@@ -112,13 +114,15 @@ def names(servers: Sequence[Standing]) -> str:
 # ---- Servers with different stores meet. Only an unused or obsolete store is given up; none is merged.
 
 
-def _rank(server: Standing, everybody: Sequence[Standing]) -> tuple[bool, bool, bool, int, str]:
-    """The higher one stays: a store in use, then one of several servers, then one that the other has joined, then the
-    one that has been running longer. All members of a store have the same rank."""
+def _rank(server: Standing, everybody: Sequence[Standing]) -> tuple[bool, bool, bool, bool, int, str]:
+    """The higher one stays: a store in use, then one of several servers, then one that no job directory can replace,
+    then one that the other has joined, then the one that has been running longer. All members of a store have the
+    same rank."""
     members = fellows(server, everybody) or [server]
     was_joined = bool(server.era) or not server.joins
     started = min(member.started for member in members)
-    return any(member.used for member in members), bool(server.era), was_joined, -started, server.era or server.name
+    used = any(member.used for member in members)
+    return used, bool(server.era), not server.replaceable, was_joined, -started, server.era or server.name
 
 
 def rivals(me: Standing, others: Sequence[Standing]) -> list[Standing]:
@@ -147,15 +151,14 @@ def expecting(me: Standing, others: Sequence[Standing]) -> list[Standing]:
     return [rival for rival in rivals(me, others) if rival.quorum and me.name in rival.voters]
 
 
-def why_give_up(me: Standing, others: Sequence[Standing], *, replaceable: bool = False) -> str | None:
-    """Return why this server has to give up its store and join the others, or None. A `replaceable` store only has
-    what this server's job directory defines."""
+def why_give_up(me: Standing, others: Sequence[Standing]) -> str | None:
+    """Return why this server has to give up its store and join the others, or None."""
     if recovered := successors(me, others):
         return f"the cluster was recovered without this server, and continues on {names(recovered)}"
     if members := expecting(me, others):
         if members[0].cluster == me.cluster:
             return f"its store is from before the cluster grew, and the cluster continues on {names(members)}"
-        if replaceable:
+        if me.replaceable:
             return f"the cluster of {names(members)} has a place in its name"
     rival = next(iter(stronger_rivals(me, others)), None)
     if rival is not None and rival.stage is not Stage.OUTSIDE and not me.used:

@@ -404,7 +404,7 @@ class Replication:
             before = here.survey.others
             others = await here.survey.look()
             self._review()
-            if reason := rules.why_give_up(here.me, others, replaceable=bool(others) and here.is_replaceable()):
+            if reason := rules.why_give_up(here.me, others):
                 return await self._give_up(reason)
             if reason := rules.why_end(here.me, others):
                 raise ReplicationError(reason)

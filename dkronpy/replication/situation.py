@@ -8,6 +8,7 @@ import random
 import time
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
+from itertools import chain
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -117,6 +118,7 @@ class Situation:
             lag=time.monotonic() - self.caught_up if self.quorum else 0.0,
             differs=self.differs,
             trusts_removed_key=self.etcd.trusts_removed_key,
+            replaceable=self._is_replaceable(),
         )
 
     def _progress(self) -> Progress | None:
@@ -132,11 +134,11 @@ class Situation:
         chosen = mirror.zone is not None and mirror.zone.by and not mirror.zone.follows
         return not mirror.loaded.is_set() or any((*named, mirror.settings, chosen))
 
-    def is_replaceable(self) -> bool:
-        """Whether the store only has what this server's job directory defines, and would define again."""
-        defined = (*self.mirror.jobs.values(), *self.mirror.concurrency_groups.values())
-        from_directory = self.settings.job_dir is not None and all(record.value.source for record in defined)
-        return from_directory and not self._has_other_records()
+    def _is_replaceable(self) -> bool:
+        if self.membership.stage is not Stage.ALONE or self.settings.job_dir is None or self._has_other_records():
+            return False
+        defined = chain(self.mirror.jobs.values(), self.mirror.concurrency_groups.values())
+        return all(record.value.source for record in defined)
 
     def view(self, me: Standing | None = None) -> ClusterView:
         """Return what this server knows of all servers. `me` may say more than the property does."""

@@ -200,6 +200,7 @@ class Founding(Model[Site]):
             disk.generation,
             disk.era,
             used=disk.jobs or self.job_dir or not server.loaded,
+            replaceable=self.job_dir and not (disk.jobs or disk.era) and server.loaded,
             joins=server.joins,
             started=server.started,
             etcd=EtcdState("", quorum=True) if site.majority(server) else None,
@@ -316,9 +317,10 @@ class Founding(Model[Site]):
             return False
         if rules.stronger_rivals(me, others) and not self.has(Rule.UNUSED_ONLY):
             me = replace(me, used=False)
-        replaceable = (self.job_dir and not server.disk.jobs) or not self.has(Rule.REPLACEABLE_ONLY)
+        if not self.has(Rule.REPLACEABLE_ONLY):
+            me = replace(me, replaceable=True)
         replaced = self._lost_seat(view) and me.name in site.voters(me.era)
-        return replaced or bool(rules.why_give_up(me, others, replaceable=replaceable))
+        return replaced or bool(rules.why_give_up(me, others))
 
     def _give_up(self, site: Site, leavers: list[Server]) -> Site:
         after = site

@@ -33,6 +33,7 @@ MODELS = [
     Clocks(others=True),
     Founding(),
     Founding(faults=2, grown=True),
+    Founding(faults=2, grown=True, job_dir=True),
     Founding(servers=3, faults=2, grown=True),
     Founding(servers=3, faults=2, grown=True, job_dir=True),
     pytest.param(Firing(faults=3), marks=FULL),
@@ -46,6 +47,7 @@ MODELS = [
     pytest.param(Leading(servers=3), marks=FULL),
     pytest.param(Founding(faults=2), marks=FULL),
     pytest.param(Founding(servers=3), marks=FULL),
+    pytest.param(Founding(faults=3, grown=True), marks=FULL),
 ]
 
 KINDS: dict[type[StrEnum], type[Model[Any]]] = {

@@ -77,6 +77,11 @@ def test_a_cluster_is_not_recovered_twice():
     assert "the store works on s3" in advice.why_needless(view, snapshot=False)
 
 
+def test_the_majority_of_another_cluster_is_no_reason_to_refuse():
+    view = ClusterView(stranded("s2"), [member("s1", cluster="other", era="other")])
+    assert advice.why_needless(view, snapshot=False) is None
+
+
 def test_the_metrics_show_each_member():
     def samples(view):
         families = StoreGauges(lambda: view, 100, lambda: 7 * 10**9).collect()

@@ -69,7 +69,7 @@ def test_the_server_that_was_there_first_stays():
 
 def test_a_new_store_gives_way_to_the_cluster_that_has_a_place_in_its_name():
     replaced, cluster = alone("s1", cluster="other"), [member("s2"), member("s3")]
-    assert "has a place in its name" in rules.why_give_up(replaced, cluster, replaceable=True)
+    assert "has a place in its name" in rules.why_give_up(alone("s1", cluster="other", replaceable=True), cluster)
     assert rules.why_give_up(replaced, cluster) is None  # somebody has put jobs there by hand
     assert "empty --data-dir (probably s1)" in rules.why_end(replaced, cluster)
     assert "does not lead" in rules.why_not_lead(replaced, cluster)
@@ -104,7 +104,7 @@ def test_a_disk_from_before_the_cluster_grew_joins_it():
 
 
 def test_a_store_is_not_given_up_for_one_without_a_majority():
-    assert rules.why_give_up(alone("s1", cluster="c"), [member("s2", etcd=None)], replaceable=True) is None
+    assert rules.why_give_up(alone("s1", cluster="c", replaceable=True), [member("s2", etcd=None)]) is None
 
 
 def test_a_server_that_has_heard_of_a_recovery_does_not_lead():
@@ -173,3 +173,10 @@ def test_the_leader_of_a_full_etcd_defragments_after_the_working_members(size, f
     leader = EtcdState("3.4.23", 1, 4096 * MB, 4096 * MB, quorum=True, leads=True, full=True)
     other = member("s2", EtcdState("3.4.23", 1, size * MB, size * MB, quorum=quorum, full=full))
     assert rules.others_defragment_first(leader, [other], 4096 * MB) is waits
+
+
+def test_a_store_that_a_job_directory_can_replace_gives_way_to_one_with_other_records():
+    founded = alone("s1", cluster="new", replaceable=True, started=1)
+    recovered = alone("s3", cluster="c", generation=1, joins=True, started=2)
+    assert rules.why_end(recovered, [founded]) is None
+    assert "(probably s1)" in rules.why_not_lead(founded, [recovered])
