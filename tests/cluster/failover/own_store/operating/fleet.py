@@ -38,7 +38,6 @@ class Fleet:
         """Whether a healthy majority has kept running since the old disks were copied back."""
         self._marks = 0
         self._excused = 0.0
-        """Fires up to this time may have run twice, because the operator has thrown their record away."""
         self._recovered = False
 
     def start(self, *, grown: bool) -> None:
@@ -114,7 +113,7 @@ class Fleet:
         assert not (self.kept & within_reach) - marks, f"the recovery on {survivor.name} has lost marks within reach"
         self.kept &= marks
         self._recovered = True
-        self._excuse()
+        self.excuse()
 
     # ---- the checks
 
@@ -138,13 +137,17 @@ class Fleet:
         self._wait_for_calm(lambda: self.is_whole() or any(self.remedies()))
         self.settle()
 
+    def make_sure_it_is_whole(self) -> None:
+        self._wait_for_calm(self.is_whole)
+        self.settle()
+
     def _wait_for_calm(self, also: Callable[[], bool] = lambda: True) -> None:
         found: list[str] = []
 
         def calm() -> bool:
             self.sights = [look_at(machine) for machine in self.machines if machine.wanted]
             if self._is_split():
-                self._excuse()
+                self.excuse()
             found[:] = [*untruths(self.sights), *self._unexplained()]
             return not found and also()
 
@@ -172,7 +175,8 @@ class Fleet:
     def _old_disks_follow(self, serving: list[Machine]) -> bool:
         return self.witnessed and all(machine in serving for machine in self.machines if machine.disk.rewound)
 
-    def _excuse(self) -> None:
+    def excuse(self) -> None:
+        """Allow the fires up to now to have run twice."""
         self._excused = time.time() + _SCHEDULED_AHEAD
 
     def _check_ledgers(self) -> None:

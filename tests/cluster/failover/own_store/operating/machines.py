@@ -103,6 +103,8 @@ class Machine(ClusterNode):
         membership = DataDirectory(self.data).membership()
         return self.disk.marks if membership.stage is Stage.ALONE or membership.settled else frozenset()
 
+    def logged_since_start(self) -> str:
+        return self.logged()[self._logged_before :]
+
     def last_words(self) -> str:
-        """Return the last line that it has logged since its start."""
-        return "".join(self.logged()[self._logged_before :].splitlines()[-1:])
+        return "".join(self.logged_since_start().splitlines()[-1:])
