@@ -18,7 +18,6 @@ from dkronpy.catalog.writing import (
     JobNotFound,
     NameTaken,
     NotBroken,
-    OfOtherCluster,
     Owned,
     RunsHere,
     WrongSide,
@@ -129,8 +128,6 @@ def problem(error: Exception) -> Problem:
             return Problem(404, str(error))
         case HasDependents() | NameTaken() | Owned() | RunsHere() | CannotStart() | WrongSide() | NotBroken():
             return Problem(409, str(error), [(error.field, str(error))])
-        case OfOtherCluster():
-            return Problem(409, str(error))
         case EditConflict():
             return Problem(412, str(error))
         case JobError():

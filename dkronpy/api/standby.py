@@ -29,8 +29,8 @@ _COPIED: Final = frozenset([
     "pause", "unpause",
 ])  # fmt: skip
 """The subjects of paths under which requests change what a standby copies, or start runs."""
-_LOCAL: Final = re.compile(r"/executions|/records/")
-"""Requests among those that only concern runs of this cluster."""
+_LOCAL: Final = re.compile(r"/executions|/records/|^DELETE .*/backfill$")
+"""Requests among those that a standby takes: they concern its own runs, or cancel a backfill."""
 
 
 def check_writable(request: web.Request, services: Services) -> None:
@@ -39,7 +39,7 @@ def check_writable(request: web.Request, services: Services) -> None:
     if not services.mirror.dormant or resource is None:
         return
     path = resource.canonical
-    if subject_of(path) in _COPIED and not _LOCAL.search(path):
+    if subject_of(path) in _COPIED and not _LOCAL.search(f"{request.method} {path}"):
         other = next(iter(services.settings().standby_of), "the other one")
         raise Problem(409, f"this cluster stands by: send that to {other}, or take over with dkron standby promote")
 

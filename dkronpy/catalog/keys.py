@@ -226,8 +226,8 @@ class Keys:
             kind.name: kind for kind in vars(self).values() if isinstance(kind, RecordKind)
         }
         """By the first part of their keys, in the order in which a mirror loads them."""
-        self.of_either: tuple[AnyKind, ...] = (self.channel, self.secret, self.role, self.view)
-        """The kinds that a standby copies, and of which people can also make records there."""
+        self.two_way: tuple[AnyKind, ...] = (self.channel, self.secret, self.role, self.view)
+        """The kinds that a standby copies, and that people can also write and delete there. The newer change wins."""
         self.lineage = f"{root}lineage"
         """A marker that is rewritten whenever a job gets parents or a silence is created. It guards deletions."""
         self.backup = f"{root}backup"

@@ -8,13 +8,25 @@ from typing import Any
 
 import msgspec
 
+from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.keys import AnyKind, Keys, encode
 from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.writing import Writer, guard
 from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.job import JobState, Leftovers
-from dkronpy.model.standby import BY, Bulletin, Inquiry, Pairing, Promotion, Stance, gives_way, stood_down, with_shared
-from dkronpy.planning.backfills import of_backfill
+from dkronpy.model.standby import (
+    BY,
+    Bulletin,
+    Cancellation,
+    Inquiry,
+    Pairing,
+    Promotion,
+    Stance,
+    gives_way,
+    stood_down,
+    with_shared,
+)
+from dkronpy.planning.backfills import of_backfill, progress_of
 from dkronpy.store.contract import Put
 
 # ---- The record of this cluster.
@@ -80,7 +92,7 @@ def shared_kinds(keys: Keys) -> dict[str, AnyKind]:
     kinds: tuple[AnyKind, ...] = (
         *(keys.job, keys.state, keys.trigger, keys.calendar, keys.concurrency_group, keys.settings, keys.pause),
         *(keys.backfill, keys.silence, keys.ping, keys.link, keys.link_secret, keys.move, keys.zone, keys.deletion),
-        *keys.of_either,
+        *keys.two_way,
     )
     return {kind.name: kind for kind in kinds}
 
@@ -136,6 +148,7 @@ def bulletin(mirror: Mirror, mine: Pairing, inquiry: Inquiry, now: int) -> Bulle
         notified=cursor.notified if own_states and cursor is not None else mine.notified,
         leftovers=_leftovers(mirror) if stopped else {},
         backfilling=_backfilling(mirror) if stopped else (),
+        cancellations=tuple(_cancellations(mirror)) if stopped else (),
     )
 
 
@@ -156,3 +169,10 @@ def _leftovers(mirror: Mirror) -> dict[str, Leftovers]:
 
 def _backfilling(mirror: Mirror) -> tuple[str, ...]:
     return tuple(sorted({execution.job for execution in mirror.in_flight() if of_backfill(execution)}))
+
+
+def _cancellations(mirror: Mirror) -> Iterator[Cancellation]:
+    for job, stored in mirror.backfills.items():
+        backfill = stored.value
+        if backfill.cancelled and not progress_of(backfill, state_of(mirror, job)).ended:
+            yield Cancellation(job, backfill.since, backfill.cancelled_by)

@@ -16,7 +16,7 @@ from dkronpy.model.activity import MAX_DETAIL, Action, AuditEntry, ObjectKind, c
 from dkronpy.model.differences import FieldValues, differences
 from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.records import ConcurrencyGroup, Deed, Receipt
-from dkronpy.model.standby import BY, Deletion
+from dkronpy.model.standby import Deletion
 from dkronpy.model.units import DAY
 from dkronpy.store.contract import Conflict, Delete, Guard, Operation, Put, Store, Unavailable
 
@@ -80,10 +80,6 @@ class HasDependents(JobError):
 
 class NameTaken(JobError):
     """There is another object of this name, which can't be replaced."""
-
-
-class OfOtherCluster(JobError):
-    """This cluster stands by, and the record belongs to the one that schedules."""
 
 
 class EditConflict(JobError):
@@ -180,7 +176,7 @@ class Writer:
                     return old, new
                 continue
             operations: list[Operation] = [Delete(key) if new is None else Put(key, encode(new))]
-            if new is None and kind in self._keys.of_either:
+            if new is None and kind in self._keys.two_way:
                 operations += self._mark_deletion(key, old)
             if audit is not None:
                 operations.append(audit(old, new))
@@ -188,17 +184,10 @@ class Writer:
                 return old, new
 
     def _mark_deletion(self, key: str, record: Any) -> list[Operation]:
-        """Return the operations that let the other cluster of a pair know of a deletion, and that forget old ones.
-        Raises OfOtherCluster if the record would only be copied again."""
+        """Return the operations that make a deletion last in a pair of clusters, and that remove old marks."""
         if self._mirror.pairing is None:
             return []
-        pairing, deletion, now = self._mirror.pairing.value, self._keys.deletion, self._now()
-        if pairing.dormant:
-            if record.by == BY or (pairing.by == BY and record.since <= pairing.since):
-                fix = "delete that in the other one, or take over with dkron standby promote"
-                raise OfOtherCluster("name", f"this cluster stands by: {fix}")
-            return []
-        id = key.removeprefix(self._keys.root)
+        id, deletion, now = key.removeprefix(self._keys.root), self._keys.deletion, self._now()
         marks = self._mirror.table(deletion).items()
         old = [other for other, mark in marks if mark.value.at < now - DELETIONS_KEPT and other != id]
         mark = Put(deletion(id), encode(Deletion(max(now, record.since))))

@@ -95,6 +95,14 @@ class Inquiry(msgspec.Struct, frozen=True, gc=False):
     """Whether it also wants the keys of all records, to find those that were deleted."""
 
 
+class Cancellation(msgspec.Struct, frozen=True, gc=False):
+    """Says who has cancelled the job's backfill with this `since`."""
+
+    job: str
+    since: int
+    by: str
+
+
 class Bulletin(msgspec.Struct, frozen=True, gc=False):
     """The response to an inquiry, as of `now` (ns) and this `revision` of the store."""
 
@@ -119,18 +127,22 @@ class Bulletin(msgspec.Struct, frozen=True, gc=False):
     """Those of a standby, by job."""
     backfilling: tuple[str, ...] = ()
     """Jobs whose backfills have runs in flight in a standby."""
+    cancellations: tuple[Cancellation, ...] = ()
+    """Backfills that are cancelled in a standby, and have yet to end."""
 
     @property
-    def only_counters(self) -> bool:
-        """Whether it comes from release 0.3.0, which sends only the counters of states, and no backfills."""
+    def of_old_release(self) -> bool:
+        """Whether it comes from release 0.3.0, which knows fewer kinds of records, and only the counters of states."""
         return self.notified is None
 
 
 class Deletion(msgspec.Struct, frozen=True, gc=False):
-    """Marks that a record which people can make in either cluster was deleted `at` a time (ns). Without it, a standby
-    could not tell that record from one that the other cluster has never had."""
+    """Marks that a record which people can write in either cluster was deleted `at` a time (ns). Without it, a deleted
+    record would look like one that the cluster has never had."""
 
     at: int
+    copied: bool = False
+    """Whether the record was deleted in the other cluster."""
 
 
 def gives_way(mine: Pairing, theirs: Stance) -> bool:

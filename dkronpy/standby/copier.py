@@ -37,10 +37,9 @@ _UNSEEN: Final = (
     "the other cluster lacks changes that were made here before it took over, to {}: apply them there, or discard "
     "them with dkron standby follow"
 )
+_DELETED: Final = "the other cluster still has {}, which was deleted here: delete it there too, or enter it here again"
 _AGAIN: Final = "again"
 """In place of a message: the write has collided with another one."""
-_OVERRIDDEN: Final = "overridden"
-"""In place of a message: people have entered a newer record here. The copy is made if they delete that."""
 
 
 class Copier(Writer):
@@ -52,8 +51,10 @@ class Copier(Writer):
         self._sealing = sealing
         self.states: dict[str, JobState] = {}
         """The states of the other cluster that the leader has yet to write, by job. Nobody else writes states."""
-        self._only_counters = False
+        self._of_old_release = False
         self._kinds = shared_kinds(mirror.keys)
+        self._newer_kinds = (mirror.keys.backfill, mirror.keys.role, mirror.keys.view, mirror.keys.deletion)
+        """The kinds that release 0.3.0 does not send."""
         self._owners = {mirror.keys.channel.name: Channels.owner, mirror.keys.secret.name: JobSecrets.owner}
         self.revision = 0
         """The revision of the other store after which changes are needed; 0 if all records are."""
@@ -84,13 +85,14 @@ class Copier(Writer):
         unseen = tuple(key.partition("/")[2] for key in left.get(_UNSEEN, ()))
         await self._delete_jobs(keep=unseen)
         self._due = {key: self._due[key] for keys in left.values() for key in keys}
-        left.pop(_OVERRIDDEN, None)
+        if deleted := sorted(self._deleted_only_here()):
+            left[_DELETED] = deleted
         return Copied(tuple(problem.format(first_names(keys)) for problem, keys in left.items()), unseen)
 
     def _take(self, bulletin: Bulletin) -> bool:
         """Note what has changed. Return false if more is to come, or if records were deleted. The keys of all records
         then show which, or else a whole copy does."""
-        self._only_counters = bulletin.only_counters
+        self._of_old_release = bulletin.of_old_release
         if bulletin.whole:
             self._known.clear()
             self._due = {relative_key(self._keys, kind, id): None for kind, id, _ in shared_records(self._mirror)}
@@ -120,8 +122,6 @@ class Copier(Writer):
             new: Any = None if text is None else kind.decode(text)
         except msgspec.DecodeError:
             return _UNREADABLE
-        if kind is keys.link and new is not None and new.by != ANONYMOUS:
-            new = replace(new, copied=True)
         id = kind.id(name, rest)
         stored = self._mirror.get(kind, id)
         old = None if stored is None else stored.value
@@ -133,25 +133,54 @@ class Copier(Writer):
             if name in unseen and old is not None and (new is None or (new.since < old.since and _differ(old, new))):
                 return _UNSEEN
             operations = () if new is None else await self._job_operations(old, new)
-        elif kind is keys.backfill and self._only_counters:
-            operations = ()
-        elif kind not in keys.of_either:
-            operations = _replacing(kind, id, old, new)
-        elif new is None:
-            operations = _replacing(kind, id, old, None) if old is not None and self._was_deleted(key, old) else ()
-        elif old is not None and old.since >= new.since:
-            return _OVERRIDDEN if old.since > new.since else ""
-        elif self._is_locked(kind, name, new):
+        elif self._stays(kind, key, old, new):
+            return ""
+        elif new is not None and self._is_locked(kind, name, new):
             return _LOCKED
         else:
-            operations = _replacing(kind, id, old, replace(new, by=BY))
+            operations = _replacing(kind, id, old, None if new is None else self._as_copy(kind, new))
         return await self._apply([fence, guard(kind.key(id), stored)], operations) if operations else ""
 
     def _state(self, old: JobState, new: JobState) -> JobState:
-        return with_counters(old, new) if self._only_counters else new
+        return with_counters(old, new) if self._of_old_release else new
 
-    def _was_deleted(self, key: str, record: Any) -> bool:
-        """Whether the other cluster has deleted a record that it lacks. Otherwise it has never had it, and it stays."""
+    def _as_copy(self, kind: AnyKind, record: Any) -> Any:
+        """Return a record of the other cluster as this one stores it."""
+        keys = self._keys
+        if kind is keys.deletion or (kind is keys.link and record.by != ANONYMOUS):
+            return replace(record, copied=True)
+        return replace(record, by=BY) if kind in keys.two_way else record
+
+    def _stays(self, kind: AnyKind, key: str, old: Any, new: Any) -> bool:
+        """Whether what this cluster has (`old`) counts over what the other one has (`new`). None is no record."""
+        keys = self._keys
+        if self._of_old_release and kind in self._newer_kinds:
+            return True
+        if kind in keys.two_way:
+            if new is None:
+                return old is None or not self._deleted_there(key, old)
+            return new.since <= (self._deleted_here(key) if old is None else old.since)
+        if old is None:
+            return False
+        if kind is keys.deletion:
+            return not old.copied and (new is None or new.at <= old.at)
+        return kind is keys.backfill and new is not None and new.since == old.since and old.cancelled > new.cancelled
+
+    def _deleted_here(self, key: str) -> int:
+        """Return when (ns) people have deleted a record in this cluster; -1 if they have not."""
+        mark = self._mirror.get(self._keys.deletion, key)
+        return -1 if mark is None or mark.value.copied else mark.value.at
+
+    def _deleted_only_here(self) -> Iterator[str]:
+        """Yield the keys of the secrets and channels that were deleted here, and that the other cluster still has."""
+        for key, mark in self._mirror.table(self._keys.deletion).items():
+            kind, _, name = key.partition("/")
+            needed = kind in self._owners and key in self._known and key not in self._due
+            if needed and not mark.value.copied and self._mirror.get(self._kinds[kind], name) is None:
+                yield key
+
+    def _deleted_there(self, key: str, record: Any) -> bool:
+        """Whether the other cluster has deleted a record that it lacks. Otherwise it has never had it."""
         deletion = self._keys.deletion
         text = self._due.get(relative_key(self._keys, deletion, key))
         return record.by == BY or (text is not None and deletion.decode(text).at >= record.since)

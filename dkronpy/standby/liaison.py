@@ -116,7 +116,7 @@ class Liaison:
             return True
         elif not rules.wants_copy(mine, answer.stance):
             if not mine.standby and answer.stance.other == mine.id:
-                self.from_other.leftovers.update(answer.leftovers)
+                await self._take_from_standby(answer)
             new = rules.answered(mine, answer, None, now())
         elif (copied := await self._copier.copy(answer, stored)) is None:
             return False
@@ -128,6 +128,14 @@ class Liaison:
         if bool(new.trouble) != bool(mine.trouble):
             log.warning("standby: %s", new.trouble or "the two clusters are in touch again")
         return True
+
+    async def _take_from_standby(self, bulletin: Bulletin) -> None:
+        """Accept the results of the runs that have ended there, and cancel what people have cancelled there."""
+        self.from_other.leftovers.update(bulletin.leftovers)
+        for cancellation in bulletin.cancellations:
+            stored = self._mirror.backfills.get(cancellation.job)
+            if stored is not None and stored.value.since == cancellation.since and not stored.value.cancelled:
+                await self._catalog.backfills.cancel(cancellation.job, by=cancellation.by)
 
     def _review(self) -> list[str]:
         """Return why jobs would run differently here."""

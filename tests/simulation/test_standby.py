@@ -21,6 +21,7 @@ from dkronpy.model.records import Backfill, BackfillPolicy, TriggerRecord
 from dkronpy.model.silence import SilenceSpec, TakeSpec
 from dkronpy.model.standby import with_shared
 from dkronpy.model.units import DAY, MINUTE, SECOND
+from dkronpy.planning.backfills import progress_of
 from tests.conftest import sample
 from tests.simulation.regions import Outside, Region, pair, region
 from tests.simulation.test_on_call import words
@@ -142,7 +143,7 @@ def content(at: Region) -> dict[str, Any]:
             heard = () if value.told is None else value.told.after.heard
             records[f"heard/{id}"] = [(one.receiver, one.owed, one.by) for one in heard]
             value = with_shared(JobState(), msgspec.structs.replace(value, absorbed=None, told=None))
-        elif kind in keys.of_either:
+        elif kind in keys.two_way:
             value = msgspec.structs.replace(value, by="")
         if kind is not keys.deletion:
             records[f"{kind.name}/{value.job if kind is keys.silence else id}"] = plain(msgspec.to_builtins(value))
@@ -322,3 +323,44 @@ async def test_a_backfill_goes_on_without_the_cluster_that_has_its_last_run() ->
         await east.kill()
         await asyncio.sleep(60)
         assert len(outside.starts) == 3
+
+
+# ---- What people do on the standby.
+
+
+@on_virtual_clocks
+async def test_a_backfill_that_is_cancelled_on_the_standby_stops_in_the_other_cluster() -> None:
+    async with pair(outside := Outside(takes={"past": 20})) as (east, west):
+        await add(east, "past")
+        wanted = Backfill(time.time_ns(), "ann", 0, 9, BackfillPolicy.ALL, 1, (1, 2, 3))
+        await east.catalog.backfills.put(wanted, east.mirror.jobs["past"], None, {})
+        await asyncio.sleep(5)
+        await west.promote()
+        await east.catalog.backfills.cancel("past", by="bob")
+        await asyncio.sleep(90)
+        assert len(outside.starts) == 1
+        for one in (east, west):
+            assert one.mirror.backfills["past"].value.cancelled_by == "bob"
+            assert progress_of(wanted, state(one, "past")).ended
+
+
+@pytest.mark.parametrize("after_switch", [False, True])
+@on_virtual_clocks
+async def test_what_is_deleted_on_the_standby_is_gone_after_a_switch_and_back(after_switch: bool) -> None:
+    """After a switch, the standby has the originals and not the copies."""
+    async with pair(Outside()) as (first, second):
+        await first.catalog.channels.put("ops", OPS, by="ann")
+        await first.catalog.secrets.put("db", "swordfish", None, by="ann")
+        await asyncio.sleep(5)
+        if after_switch:
+            await second.promote()
+            first, second = second, first
+        await second.catalog.channels.delete("ops", by="ann")
+        await second.catalog.secrets.delete("db", by="ann", sees=lambda _: True)
+        await asyncio.sleep(5)
+        assert ([*first.mirror.channels], [*first.mirror.secrets]) == (["ops"], ["db"])
+        for one in (second, first):
+            await one.promote()
+            await asyncio.sleep(5)
+        for one in (first, second):
+            assert (one.mirror.channels, one.mirror.secrets, one.mirror.pairing.value.missing) == ({}, {}, ())

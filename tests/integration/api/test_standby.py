@@ -21,12 +21,12 @@ from dkronpy.model.access import Level, Role
 from dkronpy.model.job import Job, JobState, JobStatus
 from dkronpy.model.notification import Outage, Problem
 from dkronpy.model.records import Backfill, BackfillPolicy, BackfillProgress
-from dkronpy.model.standby import Bulletin, Inquiry, Stance
+from dkronpy.model.standby import BY, Bulletin, Inquiry, Stance
 from dkronpy.model.units import DAY
 from dkronpy.standby.copier import Copier
 from dkronpy.standby.partner import Partner
 from dkronpy.standby.rules import Copied, Setback
-from dkronpy.store.contract import Put
+from dkronpy.store.contract import Delete, Put
 from tests.integration.api.conftest import job
 from tests.support.api_node import ApiNode, api_node
 from tests.support.processes import free_port
@@ -213,20 +213,46 @@ async def test_old_marks_of_deletions_are_removed(regions: Regions) -> None:
     assert records(east, "deletions").keys() == {"views/b", "views/c"}
 
 
-async def test_a_standby_lets_people_delete_only_what_they_have_entered_there(regions: Regions) -> None:
+async def test_what_is_deleted_on_a_standby_stays_deleted_until_the_other_cluster_changes_it(regions: Regions) -> None:
     west = regions.west
     await regions.send("PUT", "/v1/secrets/db", {"value": "swordfish"})
+    await regions.east.catalog.roles.put(Role("team", Level.VIEWER), by="ann")
     await regions.copy()
     async with TestClient(TestServer(west.app)) as api:
-        refused = await api.delete("/v1/secrets/db")
-        assert (refused.status, "delete that in the other one" in await refused.text()) == (409, True)
-        assert (await api.put("/v1/secrets/db", json={"value": "own"})).ok
-        regions.copier.revision = 0
-        await regions.copy()
-        assert west.catalog.secrets.opened("db") == "own"
-        assert (await api.delete("/v1/secrets/db")).ok
+        for path in ("/v1/secrets/db", "/v1/roles/team"):
+            assert (await api.delete(path)).ok
+    for after in (regions.copier.revision, 0):
+        regions.copier.revision = after
+        (missing,) = (await regions.copy()).missing
+        assert "still has secrets/db, which was deleted here" in missing
+        assert (west.mirror.secrets, west.mirror.roles) == ({}, {})
+    await regions.send("PUT", "/v1/secrets/db", {"value": "marlin"})
+    assert await regions.copy() == Copied()
+    assert west.catalog.secrets.opened("db") == "marlin"
+
+
+async def test_a_deletion_is_forgotten_if_the_other_cluster_is_restored(regions: Regions) -> None:
+    east = regions.east
+    _, view = await east.catalog.views.put("a", "#/jobs", by="ann")
+    await east.catalog.views.delete("a", by="ann")
     await regions.copy()
-    assert west.catalog.secrets.opened("db") == "swordfish"
+    await east.write(Delete(east.keys.deletion("views/a")), Put(east.keys.view("a"), encode(view)))
+    regions.copier.revision = 0
+    await regions.copy()
+    assert ([*regions.west.mirror.views], records(regions.west, "deletions")) == (["a"], {})
+
+
+async def test_a_backfill_can_be_cancelled_on_a_standby(regions: Regions) -> None:
+    east, west = regions.east, regions.west
+    await regions.send("POST", "/v1/jobs", job("a"))
+    backfill = Backfill(east.mirror.jobs["a"].value.created, "ann", 0, 3, BackfillPolicy.ALL, 1, (1, 2))
+    await east.write(Put(east.keys.backfill("a"), encode(backfill)))
+    await regions.copy()
+    async with TestClient(TestServer(west.app)) as api:
+        assert (await (await api.delete("/v1/jobs/a/backfill")).json())["state"] == "cancelling"
+    regions.copier.revision = 0
+    await regions.copy()
+    assert west.mirror.backfills["a"].value.cancelled
 
 
 async def test_release_0_3_0_takes_nothing_away_that_it_does_not_send(regions: Regions) -> None:
@@ -235,7 +261,7 @@ async def test_release_0_3_0_takes_nothing_away_that_it_does_not_send(regions: R
     await regions.east.state("a", success_count=1, last_success=9, status=JobStatus.SUCCESS)
     await west.state("a", outage=Outage(Problem.FAILED, 5, 6), backfill=BackfillProgress(1, 1))
     await west.write(Put(west.keys.backfill("a"), encode(Backfill(1, "ann", 0, 3, BackfillPolicy.ALL, 1, (1, 2)))))
-    await west.catalog.roles.put(Role("team", Level.VIEWER), by="ann")
+    await west.catalog.roles.put(Role("team", Level.VIEWER), by=BY)
     assert west.mirror.pairing is not None
     await regions.copier.copy(msgspec.structs.replace(await regions.bulletin(), notified=None), west.mirror.pairing)
     copy = regions.copier.states["a"]
