@@ -73,16 +73,16 @@ class ReplicaFile:
         self._replaced = replaced
         self.incoming = Path(f"{path}.copy")
         """Where a copy of another server's file arrives."""
-        self.consent = Path(f"{path}.keep")
+        self.choice_marker = Path(f"{path}.chosen")
         """An operator creates this file to let the cluster continue with this server's history."""
         self.damage = ""
-        """How the file is damaged, once that has shown."""
-        self.astray = False
+        """How the file is damaged; empty until damage is found."""
+        self.diverged = False
         """Whether the file has entries that the log does not have."""
 
     @contextmanager
     def noting_damage(self) -> Generator[None]:
-        """Remember the damage that the block runs into. Operators need not do anything about it yet."""
+        """Remember the damage that the block runs into, and tell callers that the server repairs it."""
         try:
             yield
         except HistoryDamaged as error:
@@ -96,7 +96,7 @@ class ReplicaFile:
         return await self._database.read(_standing)
 
     async def check(self) -> None:
-        """Look for damage that shows at a glance."""
+        """Look for damage that can be found without reading the whole file."""
         with self.noting_damage():
             await self._database.check_in_place()
             await self._database.read(_standing)
@@ -111,7 +111,7 @@ class ReplicaFile:
             connection.execute("INSERT INTO log_place VALUES (?, ?, ?)", (era, place.number, place.size))
 
         await self._database.write(work)
-        self.astray = False
+        self.diverged = False
 
     async def end(self) -> None:
         """Make it a file that follows no log."""
@@ -132,14 +132,16 @@ class ReplicaFile:
         """Delete what has arrived of a copy."""
         await _delete(self.incoming)
 
-    async def has_consent(self) -> bool:
-        return await asyncio.to_thread(os.path.exists, self.consent)
+    async def is_chosen(self) -> bool:
+        """Whether `choice_marker` exists."""
+        return await asyncio.to_thread(os.path.exists, self.choice_marker)
 
-    async def discard_consent(self) -> None:
-        await _delete(self.consent)
+    async def discard_choice(self) -> None:
+        """Delete `choice_marker`."""
+        await _delete(self.choice_marker)
 
     async def standing_of_copy(self) -> Standing | None:
-        """Return that of the complete copy. If this file is damaged, the one that it once came from may be, too."""
+        """Return the standing of the complete copy. If this file is damaged, check the whole copy for damage first."""
         try:
             return await asyncio.to_thread(inspect, self.incoming, _standing, every_page=bool(self.damage))
         except HistoryDamaged as error:
@@ -168,7 +170,7 @@ class ReplicaFile:
         await self._database.close()
         try:
             await asyncio.to_thread(self._move, aside)
-            self.damage, self.astray = "", False
+            self.damage, self.diverged = "", False
         except OSError as error:
             raise HistoryError(f"can't replace the history {self._path}: {error}") from error
         finally:
@@ -182,7 +184,7 @@ class ReplicaFile:
         if self.damage:
             return f"{self._path}.damaged"
         standing = await self.standing()
-        foreign = standing is None or standing.era != era or self.astray
+        foreign = standing is None or standing.era != era or self.diverged
         return f"{self._path}.old" if foreign and await self._database.read(_has_runs) else ""
 
     def _move(self, aside: str) -> None:

@@ -201,6 +201,6 @@ class LogFollower:
         except HistoryError as error:  # `follow` reports what lasts
             log.debug("can't check the history's file: %s", error)
         if self._file.damage:
-            if await self._file.has_consent():
+            if await self._file.is_chosen():
                 self._next_repair = 0.0
             self.log.announce()

@@ -128,7 +128,7 @@ class ReplicatedHistory(SqliteHistory):
     def detach(self) -> None:
         """Forget the log, because this server gives up its store. The next one may have another log of the same era."""
         self._switch(None)
-        self._file.astray = False
+        self._file.diverged = False
         self.whole.clear()
 
     async def end(self) -> None:

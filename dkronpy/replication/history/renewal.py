@@ -32,6 +32,8 @@ class FileRenewal:
         self._progress = progress
         self.gap = 0
         """The number of an entry that the log has lost. A file needs to have it already."""
+        self._asked = False
+        """Whether the last renewal has failed, and so has asked an operator to choose a file."""
 
     @property
     def _needed(self) -> int:
@@ -48,10 +50,10 @@ class FileRenewal:
             return None
         if standing is None or standing.era != self._log.era:
             return None
-        file.astray = file.astray or await self._is_astray(standing)
-        return None if file.astray or standing.place.number < self._needed else standing.place
+        file.diverged = file.diverged or await self._has_diverged(standing)
+        return None if file.diverged or standing.place.number < self._needed else standing.place
 
-    async def _is_astray(self, standing: Standing) -> bool:
+    async def _has_diverged(self, standing: Standing) -> bool:
         """Whether a file has entries that the log never had, or no longer has because disks have gone back in time."""
         place = standing.place
         await self._log.load()  # a file can be ahead of the watch
@@ -61,8 +63,14 @@ class FileRenewal:
         return entry is not None and digest(entry) != standing.last
 
     async def renew(self, fetch: Fetch) -> None:
-        """Replace the file by that of another server. If none gives one, an operator may choose this one."""
+        """Replace the file by that of another server. If none gives one, an operator may choose this one.
+
+        A choice only counts once this server has asked for it. An earlier one may be months old, and would replace the
+        history of servers that merely don't answer yet."""
         file, reasons = self._file, list[str]()
+        if not self._asked:
+            await file.discard_choice()
+        chosen = await file.is_chosen()  # so that every other server is asked after the choice
         addresses = self._others()
         for source in sorted(addresses, key=lambda name: self._log.marks.get(name, START), reverse=True):
             try:
@@ -76,10 +84,12 @@ class FileRenewal:
                 log.info("copied the history from %s", source)
                 break
         else:
-            if not await file.has_consent():
+            if not chosen:
+                self._asked = True
                 raise HistoryError(self._no_source(reasons))
             await self._make_origin()
-        await file.discard_consent()
+        self._asked = False
+        await file.discard_choice()
 
     async def _fetch(self, fetch: Fetch, source: str, address: str) -> None:
         if not address:
@@ -87,7 +97,7 @@ class FileRenewal:
         wanted = FileWanted(self._log.era, self._needed)
         await fetch(address, wanted, self._file.incoming, partial(self._arrived, source))
         standing = await self._file.standing_of_copy()
-        if standing is None or await self._is_astray(standing):
+        if standing is None or await self._has_diverged(standing):
             raise HistoryError("its file does not fit the log")
         if standing.place.number < self._needed:
             raise HistoryError("the copy was out of date when it had arrived")
@@ -98,12 +108,12 @@ class FileRenewal:
     def _no_source(self, reasons: list[str]) -> str:
         """Return why this server needs a copy and gets none, and the fix."""
         file = self._file
-        cause = file.damage or ("this server's history does not fit the store's log" if file.astray else "")
+        cause = file.damage or ("this server's history does not fit the store's log" if file.diverged else "")
         sources = " or ".join(reasons) or "another server: none is known"
         then = "an empty history" if file.damage else "this server's history"
         return (
             f"{cause}{'; ' if cause else ''}can't copy the history from {sources}: let a server that has it answer; if "
-            f"all have lost it, create the file {file.consent}, and the cluster continues with {then}"
+            f"all have lost it, create the file {file.choice_marker}, and the cluster continues with {then}"
         )
 
     async def _make_origin(self) -> None:
@@ -113,4 +123,4 @@ class FileRenewal:
             await file.start_empty(self._log.era)
         standing = await file.standing()
         await file.begin(self._log.era, await self._log.restart(0 if standing is None else standing.place.number))
-        log.warning("the cluster continues with this server's history, because %s was created", file.consent)
+        log.warning("the cluster continues with this server's history, because %s was created", file.choice_marker)

@@ -113,7 +113,7 @@ def handler(file: ReplicaFile, name: str, keys: Keys) -> Handler:
 
 async def _send(talk: _Talk, file: ReplicaFile) -> None:
     wanted = await talk.expect(FileWanted)
-    if file.damage or file.astray:
+    if file.damage or file.diverged:
         raise HistoryError("its file is damaged" if file.damage else "its file does not fit the log")
     async with file.frozen() as frozen:
         if frozen.state is None or frozen.state.era != wanted.era or frozen.state.place.number < wanted.number:

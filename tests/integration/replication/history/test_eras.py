@@ -155,6 +155,6 @@ async def test_a_store_that_was_set_back_is_reported(servers: Replicas) -> None:
     await recover(servers, one, {})
     one.history.follow(ERA)
     await comes_true(lambda: "does not fit the store's log" in str(one.history.fault))
-    with pytest.raises(HistoryError, match=r"create the file .*history\.db\.keep"):
+    with pytest.raises(HistoryError, match=r"create the file .*history\.db\.chosen"):
         await one.history.write([ran("b", T0)], [])
     assert (one.history.whole.is_set(), servers.log()) == (False, [])

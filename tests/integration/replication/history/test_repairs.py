@@ -1,4 +1,4 @@
-"""A server whose file is damaged, gone or on another track than the log gets a new one from the others."""
+"""A server whose file is damaged, gone or has diverged from the log gets a new one from the others."""
 
 from __future__ import annotations
 
@@ -94,7 +94,7 @@ async def test_a_single_server_does_not_start_with_a_damaged_file(servers: Repli
 
 @pytest.mark.parametrize("written_since", [0, 2, 3], ids=["ahead", "as long", "shorter"])
 async def test_the_other_disks_have_gone_back_in_time(servers: Replicas, written_since: int) -> None:
-    """The entries have the same sizes on both tracks."""
+    """The entries have the same sizes before and after the disks went back."""
     one, two, three = await servers.grown()
     await one.history.write([ran("a", T0)], [])
     await servers.same()
@@ -195,23 +195,25 @@ async def test_if_all_have_lost_it_an_operator_chooses_a_file(servers: Replicas,
         overwrite(server.path)
     for server in (one, two, three):
         await follow(server)
-    await comes_true(lambda: f"create the file {beside(one, 'keep')}" in str(one.history.fault))
+    await comes_true(lambda: f"create the file {beside(one, 'chosen')}" in str(one.history.fault))
 
-    beside(one, "keep").touch()
+    beside(one, "chosen").touch()
     await repaired(two, "damaged")
     await repaired(three, "old")
     await two.history.write([ran("c", T0)], [])
     await servers.same()
     assert await jobs(three) == (["a", "c"] if chosen == "a backup" else ["c"])
-    assert not beside(one, "keep").exists()
+    assert not beside(one, "chosen").exists()
 
 
-async def test_a_choice_counts_for_nothing_while_another_server_gives_a_copy(servers: Replicas) -> None:
+async def test_a_choice_does_not_count_before_the_server_has_asked_for_it(servers: Replicas) -> None:
     one, two = await servers.grown(2)
     await fill(one, runs=1)
-    await two.stop()
+    await servers.stop()
     overwrite(two.path)
-    beside(two, "keep").touch()
-    await two.join()
-    assert await jobs(two) == ["a"]
-    assert not beside(two, "keep").exists()
+    beside(two, "chosen").touch()
+    await follow(two)
+    await comes_true(lambda: not beside(two, "chosen").exists() and two.history.fault is not None)
+    await one.join()
+    await repaired(two, "damaged")
+    assert await jobs(one) == await jobs(two) == ["a"]
