@@ -555,11 +555,15 @@ async def test_a_node_that_was_down_during_a_change_of_keys_is_named_and_comes_b
         for change, key in (("install_key", new), ("use_key", new), ("remove_key", old)):
             report = await getattr(first.gossip, change)(key)
             assert (report.complete, report.unreached) == (True, ["n2"])
+        await eventually(lambda: asyncio.to_thread(lambda: GossipFiles(tmp_path / "n1").keyring(new).removed))
 
-        async with our_node(tmp_path, "n2", address=second.address, profile=FAST, key=new) as second:
-            assert await second.gossip.join([first.address]) == 1
+    async with (  # without a restart, n1 would still have the removal in its queue of broadcasts
+        our_node(tmp_path, "n1", address=first.address, tags=server, profile=FAST, key=new) as first,
+        our_node(tmp_path, "n2", address=second.address, profile=FAST, key=new) as second,
+    ):
+        assert await second.gossip.join([first.address]) == 1
 
-            async def only_the_removed_key_is_gone() -> bool:
-                return GossipFiles(tmp_path / "n2").keyring(new).keys == second.gossip.keys() == (new, spare)
+        async def only_the_removed_key_is_gone() -> bool:
+            return GossipFiles(tmp_path / "n2").keyring(new).keys == second.gossip.keys() == (new, spare)
 
-            await eventually(only_the_removed_key_is_gone)
+        await eventually(only_the_removed_key_is_gone)
