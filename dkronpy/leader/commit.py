@@ -74,6 +74,7 @@ class Resources:
     suspected: Callable[[], Collection[str]] = frozenset
     """Returns the members that gossip suspects to have failed."""
     from_other: FromOther = field(default_factory=FromOther)
+    """What the other cluster of a pair has sent, and the leader has yet to write."""
 
 
 # ---- Commits steps one after the other, each guarded by the epoch and the cursor, and repeats a commit until its

@@ -55,8 +55,8 @@ WRONG = 2 * SECOND
 INTERVAL = 30.0
 """Seconds between two comparisons with a node."""
 INTERVAL_IF_WRONG = 2.0
-"""The same while its clock seems wrong. Once that is set, the warning is false and the correction of times does
-harm."""
+"""Seconds between two comparisons while the node's clock seems wrong. Once somebody has set that clock, the warning is
+false, and correcting the node's times makes them wrong."""
 PAUSE = 0.03
 """The fewest seconds between the comparisons of a round."""
 

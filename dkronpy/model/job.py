@@ -408,16 +408,16 @@ class Early(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 
 class Leftovers(msgspec.Struct, frozen=True, gc=False):
-    """What runs of a job have come to in a cluster that stands by, `since` a time (ns). `state` has only their counts,
-    their newest status and problem, and the parents' runs that have ended. It has had this number of `changes`."""
+    """The results of a job's runs that have ended on a standby `since` a time (ns). `state` has only their counts,
+    their newest status and problem, and the parents' runs that have ended. `changes` counts the updates of `state`."""
 
     since: int
     changes: int
     state: JobState
 
     @property
-    def age(self) -> tuple[int, int]:
-        """Newer leftovers have a larger one."""
+    def version(self) -> tuple[int, int]:
+        """Orders the leftovers of a job, the newest last."""
         return self.since, self.changes
 
 

@@ -121,10 +121,11 @@ class Bulletin(msgspec.Struct, frozen=True, gc=False):
     more: bool = False
     """Whether records after `revision` are left for the next response."""
     keys: list[str] | None = None
+    """The keys of all records, if the inquiry has asked for them."""
     notified: int | None = None
     """The `Cursor.notified` that belongs to the states."""
     leftovers: dict[str, Leftovers] = {}
-    """Those of a standby, by job."""
+    """The leftovers of a standby, by job."""
     backfilling: tuple[str, ...] = ()
     """Jobs whose backfills have runs in flight in a standby."""
     cancellations: tuple[Cancellation, ...] = ()

@@ -78,7 +78,7 @@ def _absorb(board: Board, step: Step, name: str, leftovers: Leftovers, now: int)
     """Add to a job's state what it lacks of its leftovers."""
     job, state = board.jobs.get(name), board.state(name)
     known = state.absorbed
-    if job is None or leftovers.since < job.created or (known is not None and leftovers.age <= known.age):
+    if job is None or leftovers.since < job.created or (known is not None and leftovers.version <= known.version):
         return
     new, old = leftovers.state, known.state if known is not None and known.since == leftovers.since else JobState()
     state = _with_outcome(board, name, added(state, new, old), new, old)

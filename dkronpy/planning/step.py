@@ -79,9 +79,9 @@ class FromOther:
     state is only sent when it changes."""
 
     states: dict[str, JobState] = field(default_factory=dict[str, JobState])
-    """Of the cluster that schedules."""
+    """The states of the cluster that schedules."""
     leftovers: dict[str, Leftovers] = field(default_factory=dict[str, Leftovers])
-    """Of the standby."""
+    """The leftovers of the standby."""
 
 
 # ---- The decision on a fire or trigger: whether it may run.

@@ -260,7 +260,7 @@ class Memory:
     """Remembers the executions that were acknowledged in the last `keep` ns or longer, in 16 bytes each.
 
     It keeps the first 64 bits of their ids, which are hashes. With a million remembered, one in 10^13 new executions is
-    mistaken for a known one. The state is a second fingerprint, so that the releases that keep none can read the first.
+    mistaken for a known one. The state is kept as a second fingerprint, so that older releases still find the first.
     """
 
     def __init__(self, keep: int) -> None:

@@ -39,7 +39,7 @@ OVERHEAD: Final = 1 + NONCE + TAG
 """The bytes that encryption adds."""
 KEY_SIZES: Final = (16, 24, 32)
 _REMOVALS_KEPT: Final = 32
-"""So many digests of removed keys fit into the answer to a query."""
+"""The most digests of removed keys that are kept. They have to fit into the answer to a query."""
 
 
 class SealVersion(IntEnum):

@@ -65,8 +65,8 @@ class MemberCertificates:
         self._trusted = frozenset(keys)
 
     def may_trust_others(self, keys: Sequence[bytes], started_with: str) -> bool:
-        """Whether an etcd may trust other keys than these, given the `fingerprint` that it was started with. Of one
-        that an earlier agent has started, nothing else is known."""
+        """Whether an etcd may trust other keys than these, given the `fingerprint` that it was started with. If an
+        earlier agent has started it, only that fingerprint is known."""
         return started_with != fingerprint(keys) and not (self._trusted and self._trusted.issubset(keys))
 
 

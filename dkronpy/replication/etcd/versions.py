@@ -13,7 +13,7 @@ INSTALL: Final = (
     f"install etcd {OLDEST} or newer; on Debian 12, Ubuntu 24.04 and later with apt install etcd-server, and elsewhere "
     f"by unpacking it from {RELEASES} and naming it with --etcd"
 )
-"""The advice for a machine without an etcd that will do."""
+"""The advice for a machine without a suitable etcd."""
 
 _FIRST_SOUND: Final = {
     (3, 5): "3.5.4",  # earlier ones can lose committed writes when they are killed
