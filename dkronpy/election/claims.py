@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import math
 import random
 from collections import deque
 from collections.abc import Callable, Sequence
@@ -21,6 +22,9 @@ log = logging.getLogger(__name__)
 # neither a renewal of the lease nor another claim for a whole lease. This covers two servers of which one is dead, and
 # an elected server that can't reach the store.
 #
+# Only a server that was in touch with the leader until just now can tell from its silence that it is gone. One that has
+# just started or returned may not have reached it yet. Its election only counts once renewals have stopped, too.
+#
 # The times below hold while renewals arrive every second. A slow store stretches them, by `Claims.stretch`: it is as
 # slow for the next leader, and a change of leaders only adds to its load.
 
@@ -36,6 +40,10 @@ SPREAD: Final = 1.0
 """Each server waits up to this many seconds longer, drawn at random, so that they do not all claim at once."""
 STEP_DOWN: Final = LEASE + SPREAD
 """Seconds after which a leader steps down whose renewals get no answer."""
+_IN_TOUCH: Final = 1.0
+"""Seconds for which a server must have heard the leader before a silence means something."""
+_OUT_OF_TOUCH: Final = 2.0
+"""Seconds without the leader after which a server counts as having been away itself."""
 _JITTER: Final = 0.25
 """Seconds by which a renewal may be late on a quick store."""
 _MOST_STRETCH: Final = 3.0
@@ -54,6 +62,8 @@ class Claims:
         """The epoch and the time of the newest renewal."""
         self._gaps = deque([RENEWAL], maxlen=3)
         """Seconds between the newest renewals."""
+        self._first_heard = self._last_heard = -math.inf
+        """When this server got in touch with a leader, and when it last was."""
         self.saw(now)
 
     @property
@@ -71,9 +81,10 @@ class Claims:
     def saw(self, now: float) -> None:
         """Note that the lease or the epoch has changed in the store."""
         self._seen = now
-        self._wait(now)
+        self.wait(now)
 
-    def _wait(self, now: float) -> None:
+    def wait(self, now: float) -> None:
+        """Let a whole lease pass from now on before the lease counts as expired."""
         self._waiting_since = now
         self._patience = LEASE * self.stretch + self._rng.random() * SPREAD
 
@@ -81,10 +92,25 @@ class Claims:
         """Whether the lease has changed in the last `span` seconds, stretched."""
         return now - self._seen <= span * self.stretch
 
+    def heard(self, now: float) -> None:
+        """Note that this server hears the leader in the election, and sees its renewals."""
+        if now - self._last_heard > _OUT_OF_TOUCH:
+            self._first_heard = now
+        self._last_heard = now
+
+    def unled(self, now: float) -> None:
+        """Note that the cluster has never had a leader. This server is in touch with the first one from its claim
+        on."""
+        self._first_heard, self._last_heard = -math.inf, now
+
+    def was_in_touch(self, now: float) -> bool:
+        """Whether this server has heard the leader for a while, and until lately."""
+        return now - self._last_heard <= _OUT_OF_TOUCH and self._last_heard - self._first_heard >= _IN_TOUCH
+
     def released(self) -> None:
         """Note that the leader has given up the lead. The first server to see it may claim, the others a little
         later."""
-        self._seen = self._waiting_since = float("-inf")
+        self._seen = self._waiting_since = -math.inf
         self._patience = 0.0
 
     def due(self, now: float, election: int | None) -> bool:
@@ -98,7 +124,7 @@ class Claims:
     def claimed(self, now: float, election: int | None) -> None:
         """Note that this server is about to claim."""
         self._claimed = election
-        self._wait(now)
+        self.wait(now)
 
     def permit_again(self) -> None:
         """Let the same election permit another claim: the last one failed or its outcome is unknown, or another leader

@@ -96,7 +96,10 @@ class Leadership:
         """The epoch that this server leads; 0 while it does not lead."""
         self._lease: Lease | None = None
         """The newest lease that the mirror has shown."""
-        self._began = time.monotonic()
+        self._began = 0.0
+        """When (monotonic) this server began to watch the lease."""
+        self._first_revision = 0
+        """The mirror's revision at that time."""
         self._highest = 0
         """The highest epoch that this server knows of."""
         self._claiming = False
@@ -115,6 +118,8 @@ class Leadership:
     async def run(self) -> None:
         """Take part until `stop`, then hand over."""
         unsubscribe = self._mirror.subscribe(self._watch, self._keys.lease, self._keys.epoch)
+        self._began, self._first_revision = time.monotonic(), self._mirror.revision
+        self._claims.wait(self._began)
         self._note_epoch()
         try:
             async with asyncio.TaskGroup() as group:
@@ -156,19 +161,31 @@ class Leadership:
         election = self._election
         if election is None or election.raft is None or not election.won:
             return None
-        return election.raft.term if self._other_leader(election.raft, time.monotonic()) is None else None
+        raft, now = election.raft, time.monotonic()
+        unsure = self._renewing(now) is not None and not self._knows_of_end(now)
+        return None if unsure or self._other_leader(raft, now) is not None else raft.term
+
+    def _renewing(self, now: float) -> str | None:
+        """Return the leader if it is another server and may still be renewing its lease."""
+        stored = self._mirror.epoch
+        if stored is None or stored.value.node == self._name:
+            return None
+        starting = self._lease is None and now - self._began < FRESH  # it can't have seen a renewal yet
+        renews = starting or self._claims.fresh(now, FRESH)  # a new leader's claim counts as its first renewal
+        return stored.value.node if renews else None
+
+    def _knows_of_end(self, now: float) -> bool:
+        """Whether this server's election shows that the leader is gone or gives way, whatever the lease says."""
+        raft, stored = None if self._election is None else self._election.raft, self._mirror.epoch
+        given = raft is not None and stored is not None and raft.given_by == stored.value.node
+        return given or self._claims.was_in_touch(now)
 
     def _other_leader(self, raft: Raft, now: float) -> str | None:
         """Return the leader if it is another server and is healthy. This server then does not claim, even if elected: a
         few late messages are enough to get it elected. A leader that can't continue hands over by itself."""
-        stored = self._mirror.epoch
-        if stored is None:
-            return None
-        starting = self._lease is None and now - self._began < FRESH  # it can't have seen a renewal yet
-        renews = starting or self._claims.fresh(now, FRESH)  # a new leader's claim counts as its first renewal
-        leader = stored.value.node
+        leader = self._renewing(now)
         gives_way = raft.given_by == leader and self._claims.permits(raft.term)
-        return leader if renews and raft.hears(leader) and not gives_way else None
+        return leader if leader is not None and raft.hears(leader) and not gives_way else None
 
     async def _vote(self, group: asyncio.TaskGroup, election: Election) -> None:
         while True:
@@ -176,6 +193,10 @@ class Leadership:
             election.tick(group, eligible=eligible, led=self._mirror.epoch is not None)
             if election.raft is not None:
                 now = time.monotonic()
+                if self._mirror.epoch is None:
+                    self._claims.unled(now)
+                elif self._other_leader(election.raft, now) is not None:
+                    self._claims.heard(now)
                 self._return_election(election.raft, now)
                 if eligible and not self._claiming and self._claims.due(now, self._won()):
                     self._may_claim.set()
@@ -227,7 +248,7 @@ class Leadership:
             return None
         self._claims.claimed(begun, won)
         try:
-            guards = () if permitted else await self._expired_lease()
+            guards = await (self._permitted_claim(begun) if permitted else self._expired_lease())
             if guards is None:
                 return None
             epoch = await claim(self._store, self._keys, self._name, time.time_ns, guards, seen=self._highest)
@@ -242,6 +263,19 @@ class Leadership:
         self._renewed = begun
         return epoch
 
+    async def _permitted_claim(self, now: float) -> Sequence[Guard] | None:
+        """Return the guards of a claim that an election permits. Return None if this server has to watch another one's
+        lease first. Raises the store's errors."""
+        if self._election is None or self._knows_of_end(now):
+            return ()
+        entry = await self._store.get(self._keys.epoch())  # the mirror of a server that was away may be behind
+        if entry is not None and self._keys.epoch.decode(entry.value).node == self._name:
+            return (Guard(entry.key, entry.revision),)
+        guards = await self._expired_lease()
+        if guards is None:
+            self._claims.permit_again()
+        return guards
+
     async def _expired_lease(self) -> Sequence[Guard] | None:
         """Return the guards of a claim that an expired lease permits: nobody has renewed it or claimed the lead since.
         Return None if it was renewed after all, and this server has yet to read that change, for example because it was
@@ -249,8 +283,11 @@ class Leadership:
         expired, epoch = self._lease, self._mirror.epoch  # the watch may replace both during the read
         entry = await self._store.get(self._keys.lease())
         lease = None if entry is None else self._keys.lease.decode(entry.value)
-        if lease != expired:
+        # The mirror only shows changes, so it has never shown a lease that ended before this server began.
+        older = expired is None and entry is not None and entry.revision <= self._first_revision
+        if lease != expired and not older:
             self._lease = lease
+            self._claims.saw(time.monotonic())
             return None
         return Guard(self._keys.lease(), 0 if entry is None else entry.revision), guard(self._keys.epoch(), epoch)
 
@@ -285,8 +322,6 @@ class Leadership:
         finally:
             self._term = None
             self.epoch = 0
-            if self._election is None:  # it has renewed no lease, which must not count as expired if its store grows
-                self._claims.saw(time.monotonic())
         return await self._outbid(epoch, seen) if seen else None
 
     async def _catch_up(self, epoch: Versioned[Epoch]) -> None:

@@ -52,7 +52,10 @@ class Connections:
             asyncio.get_running_loop().call_later(0.001, receive, self._server.name, message)
 
     def keep(self, _: asyncio.TaskGroup, addresses: Collection[str]) -> None:
-        here = {name for name in addresses if self._server.cluster.servers[name].alive}
+        cluster = self._server.cluster
+        here = {
+            name for name in addresses if cluster.servers[name].alive and {name, self._server.name} != cluster.apart
+        }
         for peer in self._up ^ here:
             self._up ^= {peer}
             self._server.leadership.connection_changed(peer, peer in here)
@@ -137,13 +140,15 @@ class Server:
 
 class Servers:
     """Several servers on one store. `known` are the servers that gossip reports. `terms` lists when which server
-    started to lead and with which epoch. Servers in `unheard` stay connected, but their messages are lost."""
+    started to lead and with which epoch. Servers in `unheard` stay connected, but their messages are lost. The two
+    servers in `apart` have no connection to each other."""
 
     def __init__(self, *names: str, expect: int | None = None) -> None:
         self.data = MemoryData()
         self.known = list(names)
         self.terms: list[tuple[float, str, int]] = []
         self.unheard: set[str] = set()
+        self.apart: set[str] = set()
         self.servers: dict[str, Server] = {}
         for name in names:
             self.start(name, len(names) if expect is None else expect)

@@ -7,7 +7,8 @@ import random
 
 import pytest
 
-from dkronpy.election.claims import LEASE
+from dkronpy.election.claims import FRESH, LEASE, Claims
+from dkronpy.election.election import PATIENCE
 from dkronpy.store.contract import renews
 from tests.conftest import seeds
 from tests.support.memory_store import Fault
@@ -304,6 +305,119 @@ def test_an_isolated_server_claims_nothing_while_another_leads() -> None:
         lonely._members = lonely.election._servers = list
         await asyncio.sleep(15)
         assert servers.leader() is leader
+        await servers.close()
+
+    run(main())
+
+
+async def settled_follower(servers: Servers) -> tuple[Server, Server]:
+    """Return the leader and another server, after they have worked together for a while."""
+    leader = await servers.wait_for_leader()
+    await asyncio.sleep(3)
+    return leader, next(server for server in servers.servers.values() if server is not leader)
+
+
+def test_a_returning_server_that_has_not_met_the_others_yet_claims_nothing() -> None:
+    async def main() -> None:
+        servers = Servers("s1", "s2", "s3")
+        leader, returning = await settled_follower(servers)
+        await returning.kill()
+        await asyncio.sleep(10)
+        returning = servers.start(returning.name, 1)
+        returning.election._servers = list
+        await servers.until(lambda: returning.election.won, 2)
+        await asyncio.sleep(10)
+        returning.election._servers = returning._members
+        await servers.until(lambda: servers.elected() == leader.name, 5)
+        assert len(servers.terms) == 1
+        await servers.close()
+
+    run(main())
+
+
+@pytest.mark.parametrize("restarted", [True, False])
+def test_a_returning_server_whose_connection_to_the_leader_fails_claims_nothing(restarted: bool) -> None:
+    """A server that was frozen reads the leader's old messages, and then finds the connection closed."""
+
+    async def main() -> None:
+        servers = Servers("s1", "s2", "s3")
+        leader, returning = await settled_follower(servers)
+        if restarted:
+            await returning.kill()
+            await asyncio.sleep(10)
+            returning = servers.start(returning.name, 3)
+        else:
+            servers.unheard.add(returning.name)
+            await asyncio.sleep(10)
+            servers.unheard.clear()
+        await servers.until(lambda: returning.election.leader == leader.name, 2)
+        await asyncio.sleep(0.2)
+        servers.apart = {leader.name, returning.name}
+        await servers.until(lambda: returning.election.won, 2)
+        await asyncio.sleep(2)
+        servers.apart = set()
+        await servers.until(lambda: servers.elected() == leader.name, 5)
+        assert len(servers.terms) == 1
+        await servers.close()
+
+    run(main())
+
+
+def test_a_returning_server_replaces_a_leader_that_has_died_meanwhile() -> None:
+    async def main() -> None:
+        servers = Servers("s1", "s2", "s3")
+        _, returning = await settled_follower(servers)
+        await servers.close()
+        servers.known = [returning.name]
+        servers.start(returning.name, 1)
+        assert await servers.until(servers.leader, 10) < FRESH + 1
+        await servers.close()
+
+    run(main())
+
+
+def test_a_leader_that_is_restarted_alone_leads_again_at_once() -> None:
+    async def main() -> None:
+        servers = Servers("s1")
+        await servers.wait_for_leader()
+        await asyncio.sleep(3)
+        await servers.close()
+        servers.start("s1", 1)
+        assert await servers.until(servers.leader, 10) < 1
+        await servers.close()
+
+    run(main())
+
+
+@pytest.mark.parametrize("absent", ["the leader", "a follower"])
+@pytest.mark.parametrize("seed", seeds(3, full=20))
+def test_after_a_restart_of_all_servers_the_old_lease_is_watched_only_once(seed: int, absent: str) -> None:
+    async def main() -> None:
+        random.seed(seed)  # the timeouts of the election
+        servers = Servers("s1", "s2", "s3")
+        leader, follower = await settled_follower(servers)
+        await servers.close()
+        servers.known.remove(leader.name if absent == "the leader" else follower.name)
+        for name in servers.known:
+            servers.start(name, 3)
+        await servers.wait_for_leader(PATIENCE + 1.5)
+        await asyncio.sleep(10)
+        assert len(servers.terms) == 2
+        await servers.close()
+
+    run(main())
+
+
+def test_a_server_that_was_slow_to_start_waits_a_whole_lease(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def main() -> None:
+        servers = Servers("s1", "s2", "s3")
+        leader, returning = await settled_follower(servers)
+        await returning.kill()
+        monkeypatch.setattr("tests.unit.election.servers.Claims", lambda at, rng: Claims(at - 2 * LEASE, rng))
+        servers.apart = {leader.name, returning.name}
+        servers.start(returning.name, 3)
+        await asyncio.sleep(10)
+        assert len(servers.terms) == 1
         await servers.close()
 
     run(main())
