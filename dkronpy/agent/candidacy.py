@@ -6,7 +6,7 @@ import asyncio
 import time
 from collections.abc import Callable, Sequence
 
-from dkronpy.catalog.mirror import Mirror, Versioned
+from dkronpy.catalog.mirror import Change, Mirror, Versioned
 from dkronpy.config import Settings
 from dkronpy.election.claims import LEASE, Claims
 from dkronpy.election.election import Election, ElectionConnections, Message, peers
@@ -52,6 +52,13 @@ class Candidacy:
         self._running: asyncio.Task[None] | None = None
         self._stopping = False
         self.leadership = new_leadership(None)
+        mirror.subscribe(self._watch_lease, mirror.keys.lease)
+
+    def _watch_lease(self, _: Sequence[Change]) -> None:
+        """Notice the leader's renewals while no leadership does, for example while this server waits for its history.
+        It would otherwise report that nobody leads."""
+        if self._running is None or self._running.done():
+            self._claims.saw(time.monotonic())
 
     async def run(self, dialer: Dialer, keys: Keys) -> None:
         """Take part until `stop`, except while this server is barred from leading."""

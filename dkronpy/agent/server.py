@@ -342,8 +342,10 @@ class Server:
             return fault
         if self.leader() is not None:
             return None
-        if replication is not None and replication.leaders():
-            return f"this server does not follow the leader, {replication.leaders()[0].name}: runs start without it"
+        if replication is not None:
+            for leader in replication.leaders():
+                if replication.here.membership.cluster in ("", leader.cluster):  # another cluster runs other jobs
+                    return f"this server does not follow the leader, {leader.name}: runs start without it"
         if self.mirror.fault is not None:
             return "this server sees no leader: if the other servers see none either, no run starts"
         return "no server leads: no run starts"

@@ -38,6 +38,9 @@ class Follower:
         self.mirror.cursor = None if store.cursor is None else Versioned(store.cursor, 1)
         self.mirror.pause = None if store.pause is None else Versioned(store.pause, 1)
 
+    async def catch_up(self) -> None:
+        """The simulated cluster has only one history, which is never behind."""
+
     async def query(self, query: Query, *, limit: int) -> Slice:
         found = [execution for key, execution in self._world.history.items() if key[0] == query.job]
         found.sort(key=lambda execution: execution.group, reverse=True)

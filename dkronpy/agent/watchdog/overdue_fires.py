@@ -114,6 +114,7 @@ class OverdueFires:
         """Return whether the history has a record of this fire, or of a later one. Assume so if it does not answer."""
         try:
             async with asyncio.timeout(HISTORY_TIMEOUT):
+                await self._history.catch_up()
                 newest = await self._history.query(Query(job=name), limit=1)
         except (HistoryError, TimeoutError) as error:
             log.debug("can't check a fire: %s", error or "the history does not answer", extra={"job": name})

@@ -113,12 +113,23 @@ async def test_accepts_a_skipped_fire_that_only_the_history_knows() -> None:
     assert await follower.until(FIRE + 10 * MINUTE) == {}
 
 
-async def test_accepts_a_history_that_does_not_answer(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_accepts_a_record_that_its_copy_of_the_history_still_lacks(monkeypatch: pytest.MonkeyPatch) -> None:
+    follower = Follower()
+
+    async def catch_up() -> None:
+        await follower.history.write([Execution("report", FIRE, 0, "", State.SKIPPED, fire=FIRE)], [])
+
+    monkeypatch.setattr(follower.history, "catch_up", catch_up)
+    assert await follower.until(FIRE + 10 * MINUTE) == {}
+
+
+@pytest.mark.parametrize("call", ["catch_up", "query"])
+async def test_accepts_a_history_that_does_not_answer(monkeypatch: pytest.MonkeyPatch, call: str) -> None:
     async def fail(*_: object, **__: object) -> None:
         raise HistoryError("away")
 
     follower = Follower()
-    monkeypatch.setattr(follower.history, "query", fail)
+    monkeypatch.setattr(follower.history, call, fail)
     assert await follower.until(FIRE + 10 * MINUTE) == {}
 
 

@@ -1,0 +1,90 @@
+"""What a server that takes no part in leading says about the lead."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import AsyncIterator
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any, cast
+
+import pytest
+
+from dkronpy.agent.server import Server
+from dkronpy.catalog.keys import Keys, encode
+from dkronpy.config import Settings
+from dkronpy.election.claims import LEASE
+from dkronpy.metrics import Metrics
+from dkronpy.model.records import Epoch, Lease
+from dkronpy.replication.files import Membership, Stage
+from dkronpy.replication.rules import Standing
+from dkronpy.store.contract import Put
+from tests.support.memory_store import MemoryStore
+
+KEYS = Keys("dkron")
+
+
+class Waiting:
+    """The server s2 has the store of a cluster that s1 has led, and waits for its history."""
+
+    def __init__(self, folder: Path) -> None:
+        self.away = 0.0
+        """Seconds by which the clock is put forward."""
+        self.store = MemoryStore()
+        settings = Settings(node_name="s2", server=True, data_dir=folder)
+        gossip = cast(Any, SimpleNamespace(suspected=set, keys=tuple))
+        self.server = Server(
+            lambda: settings, cast(Any, None), list, list, asyncio.Event(), Metrics(), gossip, lambda: None
+        )
+        assert self.server.replication is not None
+        self.here = self.server.replication.here
+        self.here.membership = Membership(Stage.MEMBER, "ours", era="era")
+        self.here.store.place(self.store)
+        self.watchdog = self.server.watchdog(self.server.faults, dict, lambda name, payload: None)
+
+    async def write(self, key: str, record: object) -> None:
+        await self.server.mirror.reached(await self.store.commit([], [Put(key, encode(record))]))
+
+    def says(self) -> tuple[list[str], str]:
+        """Return the server's fault about the lead, and the title of the watchdog's standstill."""
+        standstill = self.watchdog._find_standstill()
+        return [*self.server.faults().get("lead", ())], "" if standstill is None else standstill.fault.title
+
+
+@pytest.fixture
+async def waiting(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Waiting]:
+    waiting = Waiting(tmp_path)
+    clock = SimpleNamespace(monotonic=lambda: time.monotonic() + waiting.away)
+    monkeypatch.setattr("dkronpy.agent.candidacy.time", clock)
+    await waiting.store.open()
+    async with asyncio.TaskGroup() as group:
+        mirroring = group.create_task(waiting.server.mirror.run())
+        await waiting.write(KEYS.epoch(), Epoch(1, "s1", 0))
+        waiting.away += 2 * LEASE
+        yield waiting
+        mirroring.cancel()
+
+
+@pytest.mark.parametrize("says_that_it_leads", [True, False], ids=["this release", "0.3.0"])
+async def test_it_reports_a_standstill_only_once_the_lease_has_ended(
+    waiting: Waiting, says_that_it_leads: bool
+) -> None:
+    waiting.here.survey.others = [Standing("s1", Stage.MEMBER, "ours", era="era", leads=says_that_it_leads)]
+    await waiting.write(KEYS.lease(), Lease(1, 1))
+    assert waiting.says() == ([], "")
+    waiting.here.survey.others = []
+    waiting.away += 2 * LEASE
+    assert waiting.says() == (["no server leads: no run starts"], "No job starts.")
+
+
+@pytest.mark.parametrize(
+    ("cluster", "fault"),
+    [
+        ("ours", "this server does not follow the leader, s3: runs start without it"),
+        ("another", "no server leads: no run starts"),
+    ],
+)
+async def test_only_a_leader_of_its_own_cluster_starts_its_runs(waiting: Waiting, cluster: str, fault: str) -> None:
+    waiting.here.survey.others = [Standing("s3", Stage.ALONE, cluster, generation=1, leads=True)]
+    assert waiting.says()[0] == [fault]
