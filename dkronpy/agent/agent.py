@@ -170,7 +170,7 @@ class Agent:
                 self._announce,
             )
         self._checkup = Checkup(self._node, self._certificates, self._server, settings.data_dir)
-        self._health = Health(self._checkup.faults)
+        self._health = Health(self._checkup.faults, tuple if self._server is None else self._server.awaited)
         if self._server is not None:
             self._watchdog = self._server.watchdog(self._checkup.faults, self._checkup.report, self._gossip.event)
         self._replication = None if self._server is None else self._server.replication

@@ -168,6 +168,8 @@ class Server:
         self._rng = random.Random()
         self._term: LeaderTerm | None = None
         self._dialer: Dialer | None = None
+        self._joining = False
+        """Whether this server has started without a store, and is not ready yet."""
         claims = Claims(time.monotonic(), self._rng)
         self.candidacy = Candidacy(
             at_start,
@@ -196,6 +198,7 @@ class Server:
             if self.replication is not None:
                 stack.push_async_callback(self.replication.close)
                 await self.replication.open(dialer)
+                self._joining = self.replication.here.membership.stage is Stage.NEW
             await self._store.open()
             stack.push_async_callback(self._store.close)
             await self._history.open()
@@ -210,6 +213,7 @@ class Server:
         await self.mirror.loaded.wait()
         if self._replicated is not None:
             await self._replicated.whole.wait()
+        self._joining = False
         await self._successor.run()
 
     async def needs_others(self) -> None:
@@ -333,6 +337,10 @@ class Server:
         alone = {"store": store, "clock": self._clocks.fault(time.monotonic()), "lead": lead}
         leader = self._term.faults if self.candidacy.leadership.epoch and self._term is not None else ()
         return {"leader": leader} | {part: [fault] for part, fault in alone.items() if fault is not None}
+
+    def awaited(self) -> tuple[str, ...]:
+        """Return the parts that can't work before this server has joined. The replication logs what it waits for."""
+        return ("store", "lead") if self._joining else ()
 
     def _lead_fault(self) -> str | None:
         """Return why the cluster does not have exactly one leader, as far as this server can tell."""

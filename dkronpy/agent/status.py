@@ -7,7 +7,7 @@ import logging
 import os
 import socket
 from collections import Counter
-from collections.abc import Callable, Mapping, MutableMapping, Sequence
+from collections.abc import Callable, Collection, Mapping, MutableMapping, Sequence
 from pathlib import Path
 from typing import Final, TypeAlias, TypeVar
 
@@ -35,10 +35,12 @@ Faults: TypeAlias = Mapping[str, Sequence[str]]
 
 
 class Health:
-    """`faults` returns the current faults."""
+    """`faults` returns the current faults, and `awaited` the parts whose faults only mean that the node is waiting.
+    Those are issues, but no errors in the log."""
 
-    def __init__(self, faults: Callable[[], Faults]) -> None:
+    def __init__(self, faults: Callable[[], Faults], awaited: Callable[[], Collection[str]] = tuple) -> None:
         self._faults = faults
+        self._awaited = awaited
         self._since: dict[str, float] = {}
         self._logged: set[str] = set()
         self.issues: list[str] = []
@@ -57,11 +59,12 @@ class Health:
         self._since = {part: self._since.get(part, now) for part in current}
         lasting = [part for part, since in self._since.items() if now - since >= PATIENCE]
         self.issues = [fault for part in lasting for fault in current[part]]
-        if not self._logged.issuperset(lasting):
-            log.error("unhealthy: %s", "; ".join(self.issues))
-        elif self._logged and not lasting:
+        errors = [part for part in lasting if part not in self._awaited()]
+        if not self._logged.issuperset(errors):
+            log.error("unhealthy: %s", "; ".join(fault for part in errors for fault in current[part]))
+        elif self._logged and not errors:
             log.info("healthy again")
-        self._logged = set(lasting)
+        self._logged = set(errors)
 
 
 # ---- Whether the disk of the data directory has room.

@@ -31,3 +31,18 @@ def test_only_lasting_faults_are_issues(caplog: pytest.LogCaptureFixture) -> Non
         "unhealthy: nobody leads; 110 s ahead",
         "healthy again",
     ]
+
+
+def test_waiting_is_an_issue_but_no_error(caplog: pytest.LogCaptureFixture) -> None:
+    faults, awaited = {"store": ["waits for a seat"]}, ["store"]
+    health = Health(lambda: faults, lambda: awaited)
+    health.check(0)
+    health.check(PATIENCE)
+    assert (health.issues, caplog.messages) == (["waits for a seat"], [])
+    faults["runner"] = ["the runner is gone"]
+    health.check(2 * PATIENCE)
+    health.check(3 * PATIENCE)
+    assert caplog.messages == ["unhealthy: the runner is gone"]
+    awaited.clear()
+    health.check(4 * PATIENCE)
+    assert caplog.messages[1:] == ["unhealthy: waits for a seat; the runner is gone"]
