@@ -60,6 +60,7 @@ class Seatholder:
         self._seated = seated
         self._detour = Detour(self._routes)
         self._began = self._had_quorum = time.monotonic()
+        situation.caught_up = self._began  # the time before it had this seat is no lag
         self._joining = not situation.membership.settled and not situation.directory.has_etcd_data()
         self._crashes = 0
         self._next_start = 0.0

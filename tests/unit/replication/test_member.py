@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from types import SimpleNamespace
 
 import pytest
@@ -34,6 +35,7 @@ def joining(complaint: str) -> member.Seatholder:
         pause=nothing,
         report=lambda _: None,
         etcd_down="",
+        caught_up=0.0,
         warn=lambda *_: None,
     )
     return member.Seatholder(here, None, lambda _: None, lambda: None, lambda: None)
@@ -47,3 +49,8 @@ async def test_asks_again_if_its_seat_was_taken_back() -> None:
 async def test_gives_up_if_its_etcd_keeps_ending_for_another_reason() -> None:
     with pytest.RaisesGroup(pytest.RaisesExc(ReplicationError, match="can't join: etcd has ended: panic")):
         await joining("panic").run()
+
+
+def test_the_time_before_it_had_its_seat_is_no_lag() -> None:
+    seated = time.monotonic()
+    assert joining("")._here.caught_up >= seated
