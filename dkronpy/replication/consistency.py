@@ -11,7 +11,9 @@ import time
 from typing import Final
 
 from dkronpy.catalog.keys import Keys
-from dkronpy.replication.situation import Situation
+from dkronpy.replication import rules
+from dkronpy.replication.roster import why_unreachable
+from dkronpy.replication.situation import TICK, Situation
 from dkronpy.replication.survey import LOOKING, Compare, Fingerprint
 from dkronpy.store.contract import Unavailable
 
@@ -19,6 +21,10 @@ log = logging.getLogger(__name__)
 
 COMPARISON_SECONDS: Final = 3.0
 """The time between two comparisons."""
+STUCK_SECONDS: Final = 15.0
+"""How long a member with a small store may make no progress."""
+_LOADED_PER_SECOND: Final = 1 << 20
+"""Bytes of its store that even a slow etcd loads or receives in a second."""
 
 
 async def fingerprint(here: Situation, revision: int) -> str:
@@ -58,3 +64,32 @@ async def _differing(here: Situation) -> set[str]:
     replies = await asyncio.gather(*(here.survey.ask(name, Compare(revision), LOOKING) for name in names))
     digests = {name: reply.digest for name, reply in zip(names, replies, strict=True) if isinstance(reply, Fingerprint)}
     return {name for name, digest in digests.items() if digest != own}
+
+
+class Standstill:
+    """Notices an etcd that will never follow the others again.
+
+    If the majority's disks have gone back in time, this member has committed entries that they lack. It rejects theirs
+    for good, and etcd reports nothing: it does not even answer, so its records can't be compared."""
+
+    def __init__(self, situation: Situation) -> None:
+        self._here = situation
+        self._revision: int | None = None
+        self._seconds = 0.0
+        self._checked = time.monotonic()
+
+    async def why_stuck(self) -> str | None:
+        """Return why this member has to copy the records of the others, or None. Call it after each survey."""
+        here, now = self._here, time.monotonic()
+        revision = None if here.state is None else here.state.revision
+        behind = here.etcd.process.running and rules.is_left_behind(here.me, here.survey.others, here.membership)
+        passed = min(now - self._checked, 3 * TICK)  # a machine that was frozen has had no chance to catch up
+        self._seconds = self._seconds + passed if behind and revision == self._revision else 0.0
+        self._revision, self._checked = revision, now
+        working = {fellow.url: fellow.etcd.size for fellow in here.fellows if fellow.etcd is not None and fellow.quorum}
+        if self._seconds < STUCK_SECONDS + max(working.values(), default=0) / _LOADED_PER_SECOND:
+            return None
+        if here.etcd.process.lacks_room() or any(await asyncio.gather(*map(why_unreachable, working))):
+            self._seconds = 0.0  # a new copy would not help
+            return None
+        return "its etcd does not follow the others although it reaches them, as after disks have gone back in time"

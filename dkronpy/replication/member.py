@@ -59,6 +59,7 @@ class Seatholder:
         self._surveyed = surveyed
         self._seated = seated
         self._detour = Detour(self._routes)
+        self._standstill = consistency.Standstill(situation)
         self._began = self._had_quorum = time.monotonic()
         situation.caught_up = self._began  # the time before it had this seat is no lag
         self._joining = not situation.membership.settled and not situation.directory.has_etcd_data()
@@ -91,6 +92,8 @@ class Seatholder:
         await asyncio.gather(self._look_at_etcd(), here.survey.look() if here.quorum else here.roll_call())
         self._surveyed()
         if reason := rules.why_give_up(here.me, here.survey.others):
+            return reason
+        if here.membership.settled and (reason := await self._standstill.why_stuck()):
             return reason
         try:
             if reason := await (self._with_majority() if here.quorum else self._without_majority()):

@@ -101,7 +101,7 @@ class Roster:
                 return NotYet(
                     "this server's etcd is still catching up: if this lasts, check that each etcd-port is open"
                 )
-            if problem := await _unreachable(seat.url):
+            if problem := await why_unreachable(seat.url):
                 await client.remove(seat)
                 return Denied(f"{self._here.name} can't reach {seat.url} ({problem}): open that port between servers")
             await client.promote(seat)
@@ -189,7 +189,7 @@ class Roster:
                 await self.refresh()
 
 
-async def _unreachable(url: str) -> str | None:
+async def why_unreachable(url: str) -> str | None:
     """Return why nothing takes connections at this URL, or None."""
     address = urlsplit(url)
     try:

@@ -265,6 +265,19 @@ def why_diverged(me: Standing, others: Sequence[Standing]) -> str | None:
     return f"its records differ from those of {names(conflicts)}, because a disk has gone back in time"
 
 
+_IN_STEP_SECONDS: Final = 6.0
+"""The lag of a member that has missed one comparison with the others."""
+
+
+def is_left_behind(me: Standing, others: Sequence[Standing], membership: Membership) -> bool:
+    """Whether this member does not follow the others, although they are a majority without it. Members that are about
+    to restart their etcd may not trust its key yet."""
+    members = fellows(me, others)
+    in_step = [member for member in (me, *members) if member.quorum and member.lag < _IN_STEP_SECONDS]
+    restarting = any(member.wants_turn for member in members)
+    return me not in in_step and not restarting and can_spare(me.name, membership, in_step)
+
+
 # ---- Members leave, and take turns.
 
 

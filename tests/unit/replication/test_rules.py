@@ -180,3 +180,14 @@ def test_a_store_that_a_job_directory_can_replace_gives_way_to_one_with_other_re
     recovered = alone("s3", cluster="c", generation=1, joins=True, started=2)
     assert rules.why_end(recovered, [founded]) is None
     assert "(probably s1)" in rules.why_not_lead(founded, [recovered])
+
+
+def test_a_member_is_only_left_behind_by_a_majority_that_is_in_step():
+    membership = Membership(Stage.MEMBER, seats=tuple(Seat(i, f"s{i}", "") for i in (1, 2, 3)))
+    s1, s2, silent, lagging = member("s1"), member("s2"), member("s3", etcd=None), member("s3", lag=10.0)
+    assert rules.is_left_behind(silent, [s1, s2], membership)
+    assert rules.is_left_behind(lagging, [s1, s2], membership)
+    assert not rules.is_left_behind(member("s3"), [s1, s2], membership)
+    assert not rules.is_left_behind(silent, [s1], membership)
+    assert not rules.is_left_behind(silent, [s1, member("s2", lag=10.0)], membership)
+    assert not rules.is_left_behind(silent, [s1, member("s2", wants_turn=True)], membership)

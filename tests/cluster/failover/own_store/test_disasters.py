@@ -5,29 +5,17 @@ from __future__ import annotations
 import os
 import shutil
 import signal
-import subprocess
 import time
-from pathlib import Path
 
 import pytest
 
+from tests.cluster.failover.own_store.operating.machines import copy_disk
 from tests.cluster.failover.own_store.test_lost_servers import epochs, jobs_run, lose, roles
-from tests.support.cluster import Cluster, ClusterNode
-from tests.support.processes import free_port
+from tests.conftest import sample
+from tests.support.cluster import Cluster
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.needs("etcd"), pytest.mark.timeout(300)]
-
-
-def copy_disk(server: ClusterNode, target: Path) -> None:
-    """Copy the data directory of a running server, as a snapshot of its machine would. The spool keeps changing."""
-    pids = server.pid, server.etcd_pid
-    for pid in pids:
-        os.kill(pid, signal.SIGSTOP)
-    target.mkdir()
-    subprocess.run(["cp", "-a", *(file for file in server.data.iterdir() if file.name != "spool"), target], check=True)
-    for pid in pids:
-        os.kill(pid, signal.SIGCONT)
 
 
 def assert_each_fire_ran_once(cluster: Cluster, since: int) -> None:
@@ -53,32 +41,34 @@ def test_the_first_server_is_replaced_with_its_original_command(make_cluster, tm
     assert "before" in roles(s1)
 
 
-def test_an_old_disk_is_repaired_and_its_copy_on_another_machine_ends(make_cluster, tmp_path):
+@pytest.mark.parametrize("newest_runs", sample([False, True], False))
+def test_the_disks_of_a_majority_go_back_in_time(make_cluster, tmp_path, newest_runs):
     cluster = make_cluster(store=None)
     cluster.start()
     cluster.add_jobs(2)
     s1, s2, s3 = cluster.servers
-    twin = ClusterNode(tmp_path / "twin", s3.name, s3.options)
-    twin.etcd_port = free_port()
-    copy_disk(s3, twin.data)
+    for server in (s1, s2):
+        copy_disk(server, tmp_path / server.name)
     s3.call("PUT", "/v1/roles/later", {"level": "viewer"})
-    since = int(time.time()) + 1
-
-    twin.start([s1.gossip_addr])
-    try:
-        assert twin.wait(60) == 1
-    finally:
-        twin.clean_up()
-    assert "is a copy of its data directory" in twin.logged().splitlines()[-1]
-    assert "Traceback" not in twin.logged()
-
     jobs_run(cluster)
-    lose(s3)
-    shutil.rmtree(s3.data)
-    twin.data.rename(s3.data)
-    cluster.start()
-    assert "later" in roles(s3)
-    assert "Servers that may fail: 1" in s2.dkron("cluster", "status", "--format=pretty")
+    lose(s1, s2, *([] if newest_runs else [s3]))
+    if newest_runs:
+        os.kill(frozen := s3.etcd_pid, signal.SIGSTOP)  # or it might win the election
+
+    for server in (s1, s2):
+        shutil.rmtree(server.data)
+        (tmp_path / server.name).rename(server.data)
+        cluster.launch(server)
+    until(lambda: s1.leads() or s2.leads(), 60, "the old disks have a leader")
+    since = int(time.time()) + 2
+    if newest_runs:
+        os.kill(frozen, signal.SIGCONT)
+    else:
+        cluster.launch(s3)
+    until(lambda: "this server joins the cluster anew" in s3.logged(), 90, "the third server notices")
+    cluster.wait_for_store()
+    assert roles(s1) == roles(s2) == roles(s3)
+    assert (s3.data / "store.old.db").exists()
     assert_each_fire_ran_once(cluster, since)
 
 

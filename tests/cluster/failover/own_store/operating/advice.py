@@ -38,7 +38,7 @@ def remedies(fleet: Fleet, sight: Sight) -> Iterator[Remedy]:
             yield f"remove {name}", partial(fleet.remove, name, machine)
         elif not absent.wanted:
             yield f"start {name}", absent.boot
-    if "cluster recover" in says:
+    if "cluster recover" in says or "servers (bootstrap-expect), sees" in says:
         yield from _without_majority(fleet, says)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import urllib.error
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
@@ -93,7 +94,10 @@ def untruths(sights: Sequence[Sight]) -> Iterator[str]:
             yield f"{sight.name} counts on {stopped}, which does not run"
         if ghosts := {name for name in sight.sees if name.startswith("s")} - running.keys():
             yield f"{sight.name} takes {ghosts} for alive"
-        if sight.healthy and sight.marks is None:
+        down = {name for names in re.findall(r"start ([\w, ]+) again", sight.says) for name in names.split(", ")}
+        if down & running.keys():
+            yield f"{sight.name} advises starting {down}, which runs"
+        if sight.healthy and (sight.marks is None or (sight.tolerates or 0) < 0):
             yield f"{sight.name} is healthy without a store that works"
         if sight.healthy and not any(running[name].leads for name in {sight.name, *sight.working} & running.keys()):
             yield f"{sight.name} is healthy without a leader"
