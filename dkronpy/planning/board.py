@@ -207,7 +207,7 @@ class Board(Definitions):
             if old is not None:
                 self.load_adopted(old)
                 yield
-        self.sweep(now - OLD_BACKLOG)
+        yield from self.sweep(now - OLD_BACKLOG)
         for name, edits in snapshot.edits.items():
             for edit in edits:
                 self.add_edit(name, edit)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections import deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
@@ -196,8 +196,9 @@ class Definitions:
         knows which fires are decided because the adopted definition was scheduled up to the cursor."""
         return any(backlog.adopted is not None and backlog.edits for backlog in self.backlogs.values())
 
-    def sweep(self, horizon: int) -> None:
-        """Turn fires that were due before the horizon (ns) into a sweep, and find what the sweeps owe."""
+    def sweep(self, horizon: int) -> Iterator[None]:
+        """Turn fires that were due before the horizon (ns) into a sweep, and find what the sweeps owe. Each step takes
+        one job: a leader that is silent for all of them would be replaced."""
         head = self.timeline.head()
         if head is not None and head[0] < horizon:
             # The cursor (horizon, "") leaves the fires at the horizon itself to the timeline.
@@ -208,11 +209,13 @@ class Definitions:
             entries, self.timeline = self.timeline.entries(), Timeline()
             for job, schedule in entries:
                 self.timeline.put(job, schedule, max(self.cursor.after(job.name), job.since))
+                yield
         if self.cursor.sweeps:
             for name, job in self.jobs.items():
                 self.backlogs[name] = Backlog(job, [])
                 if not self.spans(name, ()):
                     del self.backlogs[name]
+                yield
 
 
 def _cut_at(time: int, parts: Sequence[tuple[Job, int, int]]) -> list[tuple[Job, int, int]]:

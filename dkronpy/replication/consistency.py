@@ -79,7 +79,8 @@ class Standstill:
         self._checked = time.monotonic()
 
     async def why_stuck(self) -> str | None:
-        """Return why this member has to copy the records of the others, or None. Call it after each survey."""
+        """Return why this member has to copy the records of the others, or None. Call it after each survey.
+        Raises OSError."""
         here, now = self._here, time.monotonic()
         revision = None if here.state is None else here.state.revision
         behind = here.etcd.process.running and rules.is_left_behind(here.me, here.survey.others, here.membership)

@@ -93,9 +93,9 @@ class Seatholder:
         self._surveyed()
         if reason := rules.why_give_up(here.me, here.survey.others):
             return reason
-        if here.membership.settled and (reason := await self._standstill.why_stuck()):
-            return reason
         try:
+            if here.membership.settled and (reason := await self._standstill.why_stuck()):
+                return reason
             if reason := await (self._with_majority() if here.quorum else self._without_majority()):
                 return reason
             here.etcd.renew_certificate(here.membership.seats)
