@@ -190,19 +190,22 @@ def why_not_lead(me: Standing, others: Sequence[Standing]) -> str | None:
 def about_rivals(me: Standing, others: Sequence[Standing]) -> str:
     """Return a warning if another server keeps a store of its own that is in use, or nothing."""
     rival = next((rival for rival in rivals(me, others) if rival.used), None)
-    return "" if rival is None else two_stores(rival, me, gives_way=rival in stronger_rivals(me, others))
+    if rival is None or me.stage is Stage.NEW:
+        return ""
+    return two_stores(rival, me, gives_way=rival in stronger_rivals(me, others))
 
 
 def two_stores(rival: Standing, me: Standing, *, gives_way: bool = True) -> str:
-    """Return what is wrong if there is this rival, and the fix. Both sides name the same server to be emptied. Neither
-    names one while the stronger store does not work: it may be a leftover, or have the only good data."""
+    """Return what is wrong if there is this rival, and the fix. Both sides name the same server to be emptied, but
+    only a single one that has never been recovered, and only beside a store that works. Any other may have the only
+    good data: machines that have replaced lost ones can make a stronger store before they meet it."""
     if rival.stage is Stage.OUTSIDE:
         return (
             f"{rival.name} is also a server, but uses another --backend, or a release that can't share an embedded "
             "store: give all servers the same backend and release, or start one of them without --server"
         )
     stronger, weaker = (rival, me) if gives_way else (me, rival)
-    hint = f" (probably {weaker.name})" if stronger.works else ""
+    hint = f" (probably {weaker.name})" if stronger.works and not (weaker.era or weaker.generation) else ""
     return (
         f"{rival.name} is also a server, but has jobs or settings of its own, and two stores can't be merged: choose "
         f"one, and start the servers of the other with a new, empty --data-dir{hint}, or without --server"

@@ -359,8 +359,8 @@ class Replication:
         await store.open()
         return store
 
-    async def _give_up(self, reason: str) -> None:
-        """Stop using the store, in order to join the others."""
+    async def _give_up(self, reason: str, *, had_seat: bool = False) -> None:
+        """Stop using the store, in order to join the others. A server that `had_seat` saves the records of its etcd."""
         here, others = self.here, self.here.survey.others
         log.warning("this server joins the cluster anew: %s", reason)
         former = here.membership
@@ -374,7 +374,7 @@ class Replication:
             await before.close()
         here.directory.mark_store_as_moved()
         await here.etcd.stop(at_once=True)
-        if former.stage is Stage.ALONE or (former.settled and await keep_records(here.directory)):
+        if former.stage is Stage.ALONE or (had_seat and await keep_records(here.directory)):
             log.info("what this server had until now is in %s", here.directory.old_store)
 
     # ---- new
@@ -421,7 +421,9 @@ class Replication:
         here = self.here
         here.directory.mark_store_as_moved()
         seatholder = Seatholder(here, self._roster, self._use, self._review, self._neighbours.seated)
-        await self._give_up(await seatholder.run())
+        had_seat = here.membership.settled  # a member that steps out is no longer settled
+        reason = await seatholder.run()
+        await self._give_up(reason, had_seat=had_seat or here.store.placed)
 
     # ---- recovery
 

@@ -191,3 +191,15 @@ def test_a_member_is_only_left_behind_by_a_majority_that_is_in_step():
     assert not rules.is_left_behind(silent, [s1], membership)
     assert not rules.is_left_behind(silent, [s1, member("s2", lag=10.0)], membership)
     assert not rules.is_left_behind(silent, [s1, member("s2", wants_turn=True)], membership)
+
+
+@pytest.mark.parametrize("survivor", [member("s3", etcd=None), alone("s3", cluster="c", generation=1)])
+def test_nobody_advises_emptying_the_survivor_of_a_cluster(survivor):
+    replacements = [member(name, cluster="new", era="new") for name in ("s1", "s2")]
+    for me, others in views([survivor, *replacements]):
+        assert "two stores can't be merged" in rules.about_rivals(me, others)
+        assert "probably" not in rules.about_rivals(me, others)
+
+
+def test_a_server_without_a_store_has_no_rival():
+    assert rules.about_rivals(new("s3", cluster="c"), [member("s1"), member("s2")]) == ""

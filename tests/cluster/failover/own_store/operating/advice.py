@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
-from tests.cluster.failover.own_store.operating.machines import ORIGIN, Disk, Machine
+from tests.cluster.failover.own_store.operating.machines import Disk, Machine
 from tests.cluster.failover.own_store.operating.sights import Sight
 
 if TYPE_CHECKING:
@@ -31,8 +31,8 @@ def remedies(fleet: Fleet, sight: Sight) -> Iterator[Remedy]:
         yield f"call {machine.name} {found[1]}", partial(_rename, machine, found[1])
     if (found := re.search(r"empty --data-dir \(probably (\w+)\)", says)) and (weaker := fleet.named(found[1])):
         yield f"empty {weaker.name}", partial(_start_empty, weaker)
-    elif "two stores can't be merged: choose one" in says and ORIGIN not in machine.marks():
-        yield f"empty {machine.name}, which lacks the cluster's records", partial(_start_empty, machine)
+    elif "two stores can't be merged: choose one" in says and any(map(Machine.is_stranger, fleet.machines)):
+        yield "empty the servers that lack the cluster's records", partial(_choose_own_store, fleet)
     for name in re.findall(r"the store lacks .* run dkron cluster remove (\w+)", says):
         if (absent := fleet.named(name)) is None:
             yield f"remove {name}", partial(fleet.remove, name, machine)
@@ -66,3 +66,12 @@ def _rename(machine: Machine, name: str) -> None:
 def _start_empty(machine: Machine) -> None:
     machine.empty()
     machine.boot()
+
+
+def _choose_own_store(fleet: Fleet) -> None:
+    """The emptied servers start later, or they would make a store of their own again."""
+    for stranger in [*filter(Machine.is_stranger, fleet.machines)]:
+        stranger.empty()
+    for machine in fleet.machines:
+        if machine.marks() and not machine.alive:
+            machine.boot()

@@ -106,10 +106,14 @@ class Fleet:
         done = _dkron(survivor, "cluster", "recover", f"--data-dir={survivor.data}", "--yes")
         assert "Traceback" not in done.stderr
         if done.returncode:
-            assert not advised, f"the recovery was advised, but: {done.stderr}"
+            if advised:  # a message can be a moment behind, but must not stay
+                self._wait_for_calm(lambda: f"recover on {survivor.name}" not in dict(self.remedies()))
+            return
+        if survivor.is_stranger():
             return
         assert not self.serving(), f"{survivor.name} has recovered a cluster that works"
-        marks = until(lambda: look_at(survivor).marks, SETTLING_SECONDS, f"{survivor.name} has a store")
+        until(lambda: not survivor.alive or look_at(survivor).marks, SETTLING_SECONDS, f"{survivor.name} has a store")
+        marks = look_at(survivor).marks or survivor.marks()
         assert not (self.kept & within_reach) - marks, f"the recovery on {survivor.name} has lost marks within reach"
         self.kept &= marks
         self._recovered = True
@@ -128,6 +132,9 @@ class Fleet:
         rewound = [machine for machine in self.machines if machine.disk.rewound]
         for machine in rewound:
             self.kept &= machine.disk.marks
+        for sight in self.sights:
+            if sight.marks is not None:
+                sight.machine.disk = replace(sight.machine.disk, marks=sight.marks)
         self._check_ledgers()
         if serving and not rewound:
             self._mark(serving)

@@ -103,8 +103,13 @@ class Machine(ClusterNode):
         membership = DataDirectory(self.data).membership()
         return self.disk.marks if membership.stage is Stage.ALONE or membership.settled else frozenset()
 
+    def is_stranger(self) -> bool:
+        """Whether it has a store that is not the cluster's."""
+        return ORIGIN not in self.disk.marks and DataDirectory(self.data).membership().stage is not Stage.NEW
+
     def logged_since_start(self) -> str:
         return self.logged()[self._logged_before :]
 
     def last_words(self) -> str:
-        return "".join(self.logged_since_start().splitlines()[-1:])
+        """Return why it has ended."""
+        return "\n".join(line for line in self.logged_since_start().splitlines() if " CRITICAL " in line)

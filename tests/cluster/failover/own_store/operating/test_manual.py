@@ -42,10 +42,10 @@ def damaged_history(fleet: Fleet, sees: Sees) -> None:
     s1, s2, _ = fleet.machines
     s2.shut_down()
     (s2.data / "history.db").write_bytes(b"no database" * 1000)
-    (s2.data / "history.db.copy").mkdir()
+    (obstacle := s2.data / "history.db.damaged").mkdir()  # or the repair would be over too soon to be seen
     s2.boot()
     sees(s1.problems)
-    (s2.data / "history.db.copy").rmdir()
+    obstacle.rmdir()
 
 
 def missed_rotation(fleet: Fleet, sees: Sees) -> None:
