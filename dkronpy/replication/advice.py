@@ -58,6 +58,8 @@ class ClusterView:
         if server is None:
             return f"runs, but {self.refusing[name]}" if name in self.refusing else "does not answer"
         if server in self.members:
+            if not (self.me.quorum or server.quorum) and _has_former_seat(server, self):
+                return "its disk has gone back in time"
             return "; ".join(filter(None, (server.problem, *server.issues)))
         if server.stage is Stage.NEW:
             return "has no data, and asks for its place"
@@ -121,7 +123,14 @@ def risks(view: ClusterView) -> list[str]:
 
 def _able(view: ClusterView) -> list[Standing]:
     """Return the voters that would vote if they had a majority."""
-    return [member for member in view.members if member.name in view.me.voters and not member.etcd_down]
+    voters = [member for member in view.members if member.name in view.me.voters]
+    return [voter for voter in voters if not (voter.etcd_down or _has_former_seat(voter, view))]
+
+
+def _has_former_seat(member: Standing, view: ClusterView) -> bool:
+    """Whether a member's disk is from before it last joined. Its vote then counts for nothing."""
+    own, current = member.seats.get(member.name), newest(view.members).seats.get(member.name)
+    return None not in (own, current) and own != current
 
 
 def _could_elect(view: ClusterView, more: int = 0) -> bool:

@@ -63,6 +63,8 @@ class Standing(msgspec.Struct, frozen=True):
     issues: tuple[str, ...] = ()
     """What else makes this server unhealthy, and not the whole cluster."""
     voters: tuple[str, ...] = ()
+    seats: dict[str, int] = msgspec.field(default_factory=dict[str, int])
+    """The id in etcd of each member, by its name. A server gets another one whenever it joins anew."""
     newest: int = 0
     version: str = ""
     leads: bool = False

@@ -111,6 +111,7 @@ class Situation:
             snapshot=self.snapshot,
             problem=self.problem,
             voters=tuple(membership.voters),
+            seats={seat.name: seat.id for seat in membership.seats},
             newest=membership.newest,
             version=membership.version,
             etcd_down=bool(self.etcd_down),

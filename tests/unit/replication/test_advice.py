@@ -82,6 +82,15 @@ def test_the_majority_of_another_cluster_is_no_reason_to_refuse():
     assert advice.why_needless(view, snapshot=False) is None
 
 
+def test_a_disk_from_before_its_server_last_joined_has_no_vote():
+    old = stranded("s1", 5, seats={"s1": 1, "s2": 2, "s3": 3})
+    recent = stranded("s2", 9, seats={"s1": 4, "s2": 2, "s3": 3})
+    for view in (ClusterView(old, [recent]), ClusterView(recent, [old])):
+        assert "start s3 again; if that is impossible, run dkron cluster recover on s2" in advice.no_majority(view)
+    assert "s1: its disk has gone back in time" in advice.no_majority(ClusterView(recent, [old]))
+    assert advice.why_harmful(ClusterView(recent, [old]), snapshot=False) is None
+
+
 def test_the_metrics_show_each_member():
     def samples(view):
         families = StoreGauges(lambda: view, 100, lambda: 7 * 10**9).collect()
