@@ -1,4 +1,4 @@
-"""A server's part in leading: its election and its leadership, which begin anew whenever its store has moved."""
+"""A server's part in leading: its election and its leadership, which begin anew whenever it has another store."""
 
 from __future__ import annotations
 
@@ -68,15 +68,23 @@ class Candidacy:
                 await asyncio.sleep(TICK)
                 continue
             if self._shared:
-                connections = ElectionConnections(
-                    dialer, self._name, keys, lambda peer, up: self.leadership.connection_changed(peer, up)
-                )
-                voters = self._voters()
-                expect = self._expect if voters is None else len(voters)
-                self._election = Election(self._name, connections, self.servers, expect)
+                self._election = self._new_election(dialer, keys)
             self.leadership = self._new_leadership(self._election)
             async with asyncio.TaskGroup() as group:
                 self._running = needed(group, self.leadership.run(), "leadership", asked=lambda: self._stopping)
+
+    def begin_elections(self, dialer: Dialer, keys: Keys) -> None:
+        """Take part in elections from now on, because the store is no longer this server's alone. A leader stays."""
+        if self._running is not None and not self._running.done():
+            self._election = self._new_election(dialer, keys)
+            self.leadership.share_store(self._election)
+
+    def _new_election(self, dialer: Dialer, keys: Keys) -> Election:
+        connections = ElectionConnections(
+            dialer, self._name, keys, lambda peer, up: self.leadership.connection_changed(peer, up)
+        )
+        voters = self._voters()
+        return Election(self._name, connections, self.servers, self._expect if voters is None else len(voters))
 
     def restart(self) -> None:
         """Drop the lead, as a crash would, and take part again."""

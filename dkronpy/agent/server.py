@@ -118,6 +118,7 @@ class Server:
                 leading=self.leading,
                 faults=lambda: self._node_faults(),
                 moved=self._store_moved,
+                grown=self._store_grown,
                 seated=changed.set,
                 reviewed=self._store_reviewed,
             )
@@ -258,6 +259,12 @@ class Server:
         self._own_key = store_key(self._settings().data_dir, create=False)  # a server that joins gets the others'
         self.mirror.retry_now()  # until it has loaded the new store, the API answers from the old one
         self.candidacy.restart()
+
+    def _store_grown(self) -> None:
+        assert self.replication is not None, "only an embedded store grows"
+        assert self._dialer is not None, "the server is open"
+        self._store.max_parts = self.replication.here.store.max_parts
+        self.candidacy.begin_elections(self._dialer, self._rpc_keys)
 
     def _sealing_keys(self) -> Sequence[bytes]:
         """Return the keys that all servers have."""

@@ -122,7 +122,8 @@ async def _state(store: Store, keys: Keys, page: int) -> tuple[dict[str, bytes],
             break
         except Compacted:  # listing took longer than the store keeps changes: start again
             continue
-    passing = (keys.lease(), keys.backup, keys.session(""))  # a restored session could be one that was ended
+    # A restored session could be one that was ended.
+    passing = (keys.lease(), keys.backup, keys.moved, keys.session(""))
     return {
         key[len(keys.root) :]: value for key, value in sorted(stored.items()) if not key.startswith(passing)
     }, revision

@@ -232,6 +232,8 @@ class Keys:
         """A marker that is rewritten whenever a job gets parents or a silence is created. It guards deletions."""
         self.backup = f"{root}backup"
         """A marker that is set while the store is being listed for a backup."""
+        self.moved = f"{root}moved"
+        """A marker that is set and deleted by the last commits to SQLite, when the store moves to etcd."""
 
     def split(self, key: str) -> tuple[str, str, str]:
         """Return (kind, name, rest) of a key of this keyspace: `jobs/a` is ("jobs", "a", "")."""

@@ -154,6 +154,8 @@ class Mirror:
         self.rollback: rollback.Rollback | None = None
         """What the store lost when it was restored to an older state, until a leader has written it back."""
         self._emptied = False
+        self._renumbered = False
+        """Whether the store has moved since the watch began."""
         self._retry = asyncio.Event()
         self.last_change = 0
         """When (ns) the store was last read or reported a change. While a server leads, its lease changes each
@@ -268,18 +270,29 @@ class Mirror:
         """If the store could not be read, try again without the usual delay."""
         self._retry.set()
 
+    def renumber(self, revision_of: Callable[[str], int], revision: int) -> None:
+        """Follow the store to a copy that has just the records of this mirror at `revision`. `revision_of` returns the
+        revision of a key there. Nothing is read again, and listeners miss nothing."""
+        for name, table in self._tables.items():
+            key = self.keys.kinds[name].key
+            for id, record in table.items():
+                table[id] = Versioned(record.value, revision_of(key(id)))
+        for (job, _), run in self.run_records.items():
+            self._set_executions(job, run, run)
+        for (job, id), link in self.table(self.keys.link).items():
+            self.links[job][id] = link
+        self.revision, self._renumbered = revision, True
+        self._wake()
+
     async def run(self) -> None:
         """Load everything, then follow the watch. Load again when the watch can't be resumed."""
-        delay, epoch = 0.1, self.keys.epoch()
+        delay = 0.1
         while True:
             self._retry.clear()
             try:
                 await self._load()
                 delay = 0.1
-                async for events in self._store.watch(self.keys.root, self.revision):
-                    if epoch in {event.key for event in events if event.value is None}:
-                        raise Compacted("the store was emptied")
-                    self._apply(events)
+                await self._follow()
             except Compacted as error:
                 log.warning("loading everything from the store again: %s", error)
             except Unavailable as error:
@@ -291,6 +304,21 @@ class Mirror:
                 delay = min(delay * 2, 5.0)
             finally:
                 self.healthy = False
+
+    async def _follow(self) -> None:
+        """Apply what the watch shows, also after `renumber`. Raises Compacted and Unavailable."""
+        epoch = self.keys.epoch()
+        while True:
+            self._renumbered = False
+            try:
+                async for events in self._store.watch(self.keys.root, self.revision):
+                    if epoch in {event.key for event in events if event.value is None}:
+                        raise Compacted("the store was emptied")
+                    self._apply(events)
+                return
+            except Compacted:
+                if not self._renumbered:
+                    raise
 
     async def _load(self) -> None:
         entries: list[Entry] = []

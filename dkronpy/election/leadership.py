@@ -65,7 +65,7 @@ class Term(Protocol):
 
 class Leadership:
     """Takes one server through these states. `begin` makes the term for an epoch. `unable` returns why this server may
-    not lead now, or None. A server alone has no `election`."""
+    not lead now, or None. A server alone has no `election` until `share_store`."""
 
     def __init__(
         self,
@@ -84,6 +84,10 @@ class Leadership:
         self._keys = keys
         self._mirror = mirror
         self._election = election
+        self._shared = asyncio.Event()
+        """Set once there is an election."""
+        if election is not None:
+            self._shared.set()
         self._unable = unable
         self._begin = begin
         self._claims = claims
@@ -123,9 +127,7 @@ class Leadership:
         self._note_epoch()
         try:
             async with asyncio.TaskGroup() as group:
-                voting = None
-                if self._election is not None:
-                    voting = needed(group, self._vote(group, self._election), "the election")
+                voting = needed(group, self._vote(group), "the election")
                 while await self._follow():
                     self._claiming = True
                     epoch = await self._claim()
@@ -133,12 +135,17 @@ class Leadership:
                         epoch = await self._lead(epoch)
                     self._claiming = False
                 await self._hand_over()
-                if voting is not None:
-                    voting.cancel()
+                voting.cancel()
                 if self._election is not None:
                     self._election.disconnect(group)
         finally:
             unsubscribe()
+
+    def share_store(self, election: Election) -> None:
+        """Begin to vote, and to renew the lease while leading. Call this before any other server can use the store: so
+        far, nobody else can have claimed the lead, which is as good as a renewal."""
+        self._election, self._renewed = election, time.monotonic()
+        self._shared.set()
 
     def stop(self) -> None:
         """Stop deciding and hand over. `run` then returns."""
@@ -187,7 +194,10 @@ class Leadership:
         gives_way = raft.given_by == leader and self._claims.permits(raft.term)
         return leader if leader is not None and raft.hears(leader) and not gives_way else None
 
-    async def _vote(self, group: asyncio.TaskGroup, election: Election) -> None:
+    async def _vote(self, group: asyncio.TaskGroup) -> None:
+        await self._shared.wait()
+        election = self._election
+        assert election is not None, "a shared store has an election"
         while True:
             eligible = self._unable() is None and not self._stopping.is_set()
             election.tick(group, eligible=eligible, led=self._mirror.epoch is not None)
@@ -299,17 +309,14 @@ class Leadership:
         extra = {"epoch": epoch.value.epoch}
         try:
             async with asyncio.TaskGroup() as group:
-                renewing = None
-                if self._election is not None:
-                    renewing = needed(group, self._renew_lease(epoch), "the lease's renewal")
+                renewing = needed(group, self._renew_lease(epoch), "the lease's renewal")
                 await self._catch_up(epoch)
                 self._term = term = self._begin(epoch)
                 self.epoch = epoch.value.epoch
                 if self._stopping.is_set():
                     term.stop()
                 await asyncio.wait([needed(group, term.run(), "leading", asked=self._stopping.is_set)])
-                if renewing is not None:
-                    renewing.cancel()
+                renewing.cancel()
         except* Outdated as errors:
             first = leaves(errors)[0]
             seen = first.seen if isinstance(first, Outdated) else 0
@@ -345,6 +352,7 @@ class Leadership:
 
         That time counts from the store's answers. What must count from the requests is the permission to start runs:
         `holds_lease`. It ends by itself, so it does no harm to wait for a store that may just have become slow."""
+        await self._shared.wait()
         guards = [Guard(self._keys.epoch(), epoch.revision)]
         confirmed = time.monotonic()
         for number in count(1):

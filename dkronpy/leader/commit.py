@@ -100,10 +100,13 @@ class Committer:
         self._epoch = epoch
         self._cursor_revision = 0 if cursor is None else cursor.revision
         self._observe = observe
-        self.max_changes = store.max_parts - 3
-        """The most records that a step can change, besides the cursor."""
         self.failing: str | None = None
         """Why the store can't be written at the moment."""
+
+    @property
+    def max_changes(self) -> int:
+        """The most records that a step can change, besides the cursor. It falls when the store moves to etcd."""
+        return self._store.max_parts - 3
 
     @property
     def revision(self) -> int:
@@ -115,7 +118,7 @@ class Committer:
         store takes only smaller steps now."""
         operations = operations_of(step, self._keys)
         guards = [Guard(self._keys.epoch(), self._epoch.revision), Guard(self._keys.cursor(), self._cursor_revision)]
-        delay = RETRY_FIRST
+        delay, planned_for = RETRY_FIRST, self.max_changes
         clock = asyncio.get_running_loop().time
         start = clock()
         while True:
@@ -126,7 +129,7 @@ class Committer:
                 if await self._was_written(step):
                     break
             except TooLarge as error:
-                if self._store.max_parts - 3 < self.max_changes:
+                if self.max_changes < planned_for:
                     raise Deposed(f"the store takes only smaller steps now: {error}") from error
                 raise
             except (Unavailable, StoreFull, OutcomeUnknown) as error:
@@ -145,7 +148,7 @@ class Committer:
             cursor = await self._store.get(self._keys.cursor())
         except Unavailable:
             return False
-        if epoch is None or epoch.revision != self._epoch.revision:
+        if epoch is None or self._keys.epoch.decode(epoch.value) != self._epoch.value:
             raise Deposed(f"epoch {self._epoch.value.epoch} has ended")
         if cursor is None or self._keys.cursor.decode(cursor.value).commit != step.cursor.commit:
             raise Deposed("another server has moved the cursor")

@@ -10,10 +10,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from dkronpy.catalog.writing import guard
 from dkronpy.history.contract import HistoryError
 from dkronpy.replication.files import Membership, ReplicationError, Stage, new_id
 from dkronpy.replication.history.history import ReplicatedHistory
 from dkronpy.replication.situation import Situation
+from dkronpy.replication.store import Copy, first_revision
 from dkronpy.replication.survey import Denied, NotYet
 from dkronpy.store.contract import Store, StoreError
 
@@ -24,14 +26,12 @@ PROGRESS_SECONDS: Final = 3.0
 
 
 class Growth:
-    """`use` is given the new store, and returns the one before."""
+    """`grown` is called as soon as the server uses its etcd."""
 
-    def __init__(
-        self, situation: Situation, history: ReplicatedHistory | None, use: Callable[[Store], Store | None]
-    ) -> None:
+    def __init__(self, situation: Situation, history: ReplicatedHistory | None, grown: Callable[[], None]) -> None:
         self._here = situation
         self._history = history
-        self._use = use
+        self._grown = grown
         self.asked = False
         """Whether a server waits for this one to start an etcd."""
         self._failure = ""
@@ -87,13 +87,26 @@ class Growth:
         async with AsyncExitStack() as undo:
             store = await etcd.client.open_store()
             undo.push_async_callback(store.close)
-            async with here.store.copied_to(store, tell):
+            async with here.store.copied_to(store, here.mirror.keys.moved, tell) as copy:
+                await here.mirror.reached(copy.until)
                 if self._history is not None:
                     await self._history.begin(grown.era)
                 here.record(replace(grown, seat=seats[0].id, settled=True, seats=seats))
-                before = self._use(store)
+                before = self._switch_to(store, copy)
                 undo.pop_all()
-        log.info("the store has moved to etcd: fires wait until this server has read it again")
+        log.info("the store has moved to etcd")
         here.snapshot = 0
         if before is not None:
             await before.close()
+
+    def _switch_to(self, store: Store, copy: Copy) -> Store | None:
+        """Use the copy from now on, and return the original. The mirror keeps its records and the leader keeps its
+        term: with 100,000 jobs, reading them again and taking over would hold up the runs for 10 s."""
+        here, mirror, keys = self._here, self._here.mirror, self._here.mirror.keys
+        base = first_revision(here.membership)
+        before = here.store.place(store, base)
+        here.store.carry_over([guard(keys.epoch(), mirror.epoch), guard(keys.cursor(), mirror.cursor)], copy)
+        mirror.renumber(lambda key: base + copy.revisions[key], base + max(copy.revisions.values()))
+        here.warnings.clear()
+        self._grown()
+        return before

@@ -72,7 +72,9 @@ class Neighbours:
     faults: Callable[[], Mapping[str, Sequence[str]]]
     """Returns what makes the node unhealthy, by part."""
     moved: Callable[[], None]
-    """Called when the store has moved. Whoever leads has to claim the lead again."""
+    """Called when this server has another store, or none. Whoever leads has to claim the lead again."""
+    grown: Callable[[], None]
+    """Called when the store has moved to etcd with the same content, so that other servers can share it."""
     seated: Callable[[], None]
     """Called when `nodes` or `voters` may have changed."""
     reviewed: Callable[[], None]
@@ -92,7 +94,7 @@ class Replication:
         self.here = situation
         self._neighbours = neighbours
         self._roster = Roster(situation)
-        self._growth = Growth(situation, neighbours.history, self._use)
+        self._growth = Growth(situation, neighbours.history, neighbours.grown)
         self._stage: asyncio.Timeout | None = None
         """Expires to end the work of the current stage."""
         self._recovery: _Recovery | None = None

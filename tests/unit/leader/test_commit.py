@@ -46,6 +46,12 @@ async def test_steps_down_if_the_store_takes_only_smaller_steps_than_planned() -
         await committer.commit(step)
     step.done.pop()
     await committer.commit(step)
-    store.max_parts = MAX_PARTS
+
+    async def shrink_and_commit(guards, operations) -> int:
+        store.max_parts = MAX_PARTS
+        return await MemoryStore.commit(store, guards, operations)
+
+    store.commit = shrink_and_commit
     with pytest.raises(Deposed, match="takes only smaller steps"):
         await committer.commit(step)
+    assert committer.max_changes < MAX_PARTS

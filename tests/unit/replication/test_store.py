@@ -6,11 +6,15 @@ import asyncio
 
 import pytest
 
+from dkronpy.catalog.keys import Keys, encode
+from dkronpy.catalog.mirror import Mirror
+from dkronpy.model.job import Job
 from dkronpy.replication.files import Membership, Stage
 from dkronpy.replication.store import MovableStore, first_revision, write_all
 from dkronpy.store.contract import Compacted, Conflict, Delete, Guard, Put, Unavailable
 from dkronpy.store.embedded.store import SqliteStore
 
+KEYS = Keys("dkron")
 GROWN = first_revision(Membership(Stage.MEMBER))
 
 
@@ -50,7 +54,7 @@ async def test_no_commit_is_lost_during_the_move(store, files):
     async with asyncio.TaskGroup() as group:
         for start in range(3):
             group.create_task(write(f"writer{start}", start))
-        async with store.copied_to(files[1], progress.append):
+        async with store.copied_to(files[1], KEYS.moved, progress.append):
             store.place(files[1], GROWN)
         moved.set()
     assert progress[:2] == [1000, 2000]
@@ -62,7 +66,7 @@ async def test_revisions_grow_and_old_ones_do_not_hold(store, files):
     await store.commit([], [Put("a", b"0")])
     old = await store.commit([], [Put("a", b"1")])
     watch = store.watch("", old)
-    async with store.copied_to(files[1], lambda _: None):
+    async with store.copied_to(files[1], KEYS.moved, lambda _: None):
         store.place(files[1], GROWN)
     with pytest.raises(Compacted):
         await anext(watch)
@@ -76,11 +80,54 @@ async def test_revisions_grow_and_old_ones_do_not_hold(store, files):
     await watch.aclose()
 
 
+async def test_a_guard_that_is_carried_over_holds_until_its_key_changes(store, files):
+    await store.commit([], [Put("other", b"0")])
+    outdated = Guard("a", await store.commit([], [Put("a", b"0")]))
+    held = Guard("a", await store.commit([], [Put("a", b"1")]))
+    async with store.copied_to(files[1], KEYS.moved, lambda _: None) as copy:
+        waiting = asyncio.create_task(store.commit([held], [Put("b", b"1")]))
+        store.place(files[1], GROWN)
+        store.carry_over([held], copy)
+    assert await waiting > GROWN
+    with pytest.raises(Conflict):
+        await store.commit([outdated], [Put("a", b"2")])
+    await store.commit([held], [Put("a", b"2")])
+    with pytest.raises(Conflict):
+        await store.commit([held], [Put("a", b"3")])
+
+
+async def test_a_mirror_follows_the_move_without_a_gap(store, files):
+    def put(name):
+        return store.commit([], [Put(KEYS.job(name), encode(Job(name, 1)))])
+
+    await put("before")
+    mirror, fresh, shown = Mirror(store, KEYS), Mirror(store, KEYS), []
+    async with asyncio.timeout(60), asyncio.TaskGroup() as group:
+        tasks = [group.create_task(mirror.run())]
+        await mirror.loaded.wait()
+        mirror.subscribe(lambda changes: shown.extend(change.name for change in changes))
+        last = group.create_task(put("during"))
+        async with store.copied_to(files[1], KEYS.moved, lambda _: None) as copy:
+            assert last.done()
+            await mirror.reached(copy.until)
+            store.place(files[1], GROWN)
+            mirror.renumber(lambda key: GROWN + copy.revisions[key], GROWN + max(copy.revisions.values()))
+        revision = await put("after")
+        await files[0].close()
+        await mirror.reached(revision)
+        tasks.append(group.create_task(fresh.run()))
+        await fresh.loaded.wait()
+        for task in tasks:
+            task.cancel()
+    assert (shown, mirror.gaps) == (["during", "after"], 0)
+    assert mirror.jobs == fresh.jobs
+
+
 async def test_commits_go_on_after_a_move_has_failed(store, files):
     await store.commit([], [Put("a", b"1")])
     await files[1].close()
     with pytest.raises(Unavailable):
-        async with store.copied_to(files[1], lambda _: None):
+        async with store.copied_to(files[1], KEYS.moved, lambda _: None):
             pytest.fail("the copy can't be complete")
     await store.commit([], [Put("a", b"2")])
     assert await content(store) == {"a": b"2"}

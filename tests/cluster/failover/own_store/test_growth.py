@@ -78,6 +78,8 @@ def test_a_server_in_use_grows_and_then_survives_the_loss_of_each_machine(
         table.setdefault("own store: one server grows to three", []).append(verdict)
         assert (verdict.missed, verdict.doubled) == ([], [])
         assert verdict.silence <= machine.allowed(2.0)
+        assert s1.logged().count("leading: ") == 1, "with many jobs, a new term would hold up the runs"
+        assert "loading everything" not in s1.logged()
         assert [content(server) for server in first.servers] == [before] * 3
         s3.call("POST", "/v1/channels/ops/test")
         assert hook.requests
