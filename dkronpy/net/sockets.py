@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
 import socket
 from typing import Any, Final
+from urllib.parse import urlsplit
 
 ALL_IPV4: Final = "0.0.0.0"
 EVERYWHERE: Final = "::"
 """All interfaces, by IPv6 and by IPv4."""
+_CONNECT_SECONDS: Final = 5.0
 
 
 def family(host: str) -> socket.AddressFamily:
@@ -35,3 +38,15 @@ def bound(host: str, port: int, kind: socket.SocketKind = socket.SOCK_STREAM) ->
         made.close()
         raise
     return made
+
+
+async def why_unreachable(url: str) -> str | None:
+    """Return why nothing takes connections at this URL, or None."""
+    address = urlsplit(url)
+    try:
+        async with asyncio.timeout(_CONNECT_SECONDS):
+            _, writer = await asyncio.open_connection(address.hostname, address.port)
+    except OSError as error:
+        return error.strerror or "no answer"
+    writer.close()
+    return None

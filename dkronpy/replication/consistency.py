@@ -11,20 +11,17 @@ import time
 from typing import Final
 
 from dkronpy.catalog.keys import Keys
+from dkronpy.net.sockets import why_unreachable
 from dkronpy.replication import rules
-from dkronpy.replication.roster import why_unreachable
+from dkronpy.replication.etcd.process import LOADED_PER_SECOND
 from dkronpy.replication.situation import TICK, Situation
 from dkronpy.replication.survey import LOOKING, Compare, Fingerprint
 from dkronpy.store.contract import Unavailable
 
 log = logging.getLogger(__name__)
 
-COMPARISON_SECONDS: Final = 3.0
-"""The time between two comparisons."""
 STUCK_SECONDS: Final = 15.0
 """How long a member with a small store may make no progress."""
-_LOADED_PER_SECOND: Final = 1 << 20
-"""Bytes of its store that even a slow etcd loads or receives in a second."""
 
 
 async def fingerprint(here: Situation, revision: int) -> str:
@@ -47,7 +44,7 @@ async def compare(here: Situation) -> None:
 async def keep_comparing(here: Situation) -> None:
     """Compare regularly, until cancelled."""
     while True:
-        await asyncio.sleep(COMPARISON_SECONDS)
+        await asyncio.sleep(rules.COMPARISON_SECONDS)
         try:
             if here.quorum:
                 await compare(here)
@@ -88,9 +85,9 @@ class Standstill:
         self._seconds = self._seconds + passed if behind and revision == self._revision else 0.0
         self._revision, self._checked = revision, now
         working = {fellow.url: fellow.etcd.size for fellow in here.fellows if fellow.etcd is not None and fellow.quorum}
-        if self._seconds < STUCK_SECONDS + max(working.values(), default=0) / _LOADED_PER_SECOND:
+        if self._seconds < STUCK_SECONDS + max(working.values(), default=0) / LOADED_PER_SECOND:
             return None
         if here.etcd.process.lacks_room() or any(await asyncio.gather(*map(why_unreachable, working))):
             self._seconds = 0.0  # a new copy would not help
             return None
-        return "its etcd does not follow the others although it reaches them, as after disks have gone back in time"
+        return "its etcd reaches the others but does not follow them, probably because a disk has gone back in time"

@@ -7,10 +7,10 @@ import logging
 import time
 from collections.abc import Sequence
 from typing import Final
-from urllib.parse import urlsplit
 
 from msgspec.structs import replace
 
+from dkronpy.net.sockets import why_unreachable
 from dkronpy.replication import rules
 from dkronpy.replication.etcd import versions
 from dkronpy.replication.files import ReplicationError, Seat
@@ -20,8 +20,6 @@ from dkronpy.store.contract import OutcomeUnknown, Unavailable
 
 log = logging.getLogger(__name__)
 
-REACHING: Final = 5.0
-"""Seconds in which a learner's port has to take a connection."""
 REMOVAL_SECONDS: Final = 10.0
 """How long a server keeps trying to remove another one."""
 
@@ -187,15 +185,3 @@ class Roster:
                 await client.move(seat, url)
                 log.info("the etcd of %s has moved to %s", name, url)
                 await self.refresh()
-
-
-async def why_unreachable(url: str) -> str | None:
-    """Return why nothing takes connections at this URL, or None."""
-    address = urlsplit(url)
-    try:
-        async with asyncio.timeout(REACHING):
-            _, writer = await asyncio.open_connection(address.hostname, address.port)
-    except OSError as error:
-        return error.strerror or "no answer"
-    writer.close()
-    return None

@@ -270,7 +270,9 @@ def why_diverged(me: Standing, others: Sequence[Standing]) -> str | None:
     return f"its records differ from those of {names(conflicts)}, because a disk has gone back in time"
 
 
-_IN_STEP_SECONDS: Final = 6.0
+COMPARISON_SECONDS: Final = 3.0
+"""The time between two comparisons of a member's records with those of the others."""
+_IN_STEP_SECONDS: Final = 2 * COMPARISON_SECONDS
 """The lag of a member that has missed one comparison with the others."""
 
 

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from dkronpy.model.units import SECOND
 from dkronpy.replication import rules
+from dkronpy.replication.etcd.process import LOADED_PER_SECOND
 from dkronpy.replication.files import ReplicationError
 from dkronpy.replication.roster import Roster
 from dkronpy.replication.situation import HURRY, PATIENCE, TICK, Situation
@@ -146,7 +147,7 @@ class EtcdUpkeep:
 
     async def _take_snapshot(self, state: rules.EtcdState) -> None:
         here = self._here
-        starting = time.monotonic() - self._began < state.in_use / 1e6  # a large store takes long to load, too
+        starting = time.monotonic() - self._began < state.in_use / LOADED_PER_SECOND
         if not starting and abs(here.now() - here.snapshot) >= SNAPSHOTS:
             draft = await write_store(here.directory.path, here.etcd.client.pages())
             here.directory.add_snapshot(draft, here.now())

@@ -28,6 +28,8 @@ LOG_BYTES: Final = 5 << 20
 """The size at which the log starts anew."""
 _LITTLE_ROOM: Final = 128 << 20
 """etcd reserves two files of 64 MB for its log."""
+LOADED_PER_SECOND: Final = 1 << 20
+"""Bytes of its store that even a slow etcd loads or receives in a second."""
 REMOVED: Final = "permanently removed"
 """What etcd says when it ends because its seat is gone."""
 _MARK: Final = "DKRON_OWN_ETCD"
