@@ -133,10 +133,14 @@ def _has_former_seat(member: Standing, view: ClusterView) -> bool:
     return None not in (own, current) and own != current
 
 
-def _could_elect(view: ClusterView, more: int = 0) -> bool:
-    """Whether the voters that run are a majority, together with this number of further ones."""
-    voters = len(view.me.voters)
-    return rules.tolerated(voters, voters - len(_able(view)) - more) >= 0
+def electors(view: ClusterView) -> list[Standing]:
+    """Return the voters that run, if they are enough to elect a leader. Otherwise return none."""
+    able, voters = _able(view), len(view.me.voters)
+    return able if rules.tolerated(voters, voters - len(able)) >= 0 else []
+
+
+def _could_elect(view: ClusterView) -> bool:
+    return any(not voter.deadlocked for voter in electors(view))
 
 
 def why_others_may_run(view: ClusterView) -> str | None:
@@ -165,6 +169,11 @@ def no_majority(view: ClusterView) -> str:
     best = newest(view.members).name
     recover = f"run dkron cluster recover on {best}" + (", which has the newest data" if view.members[1:] else "")
     fix = f"start {', '.join(down)} again; if that is impossible, {recover}" if down else recover
+    if deadlocked := electors(view):
+        return (
+            f"{names(deadlocked)} reach each other, but can't elect a leader for the store, probably because their "
+            f"addresses have changed or disks have gone back in time: {fix}"
+        )
     return f"the store has no majority without {', '.join(lacking)}{running}: {fix}"
 
 

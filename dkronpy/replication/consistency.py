@@ -1,4 +1,4 @@
-"""Notices when this member's etcd is behind the others, or has other records than they have.
+"""Notices when this member's etcd is behind the others, has other records than they have, or can't vote with them.
 
 Raft trusts that no member forgets what it has confirmed. After disks have gone back in time, members can agree on the
 length of their log but not on its content, and etcd does not notice."""
@@ -12,7 +12,7 @@ from typing import Final
 
 from dkronpy.catalog.keys import Keys
 from dkronpy.net.sockets import why_unreachable
-from dkronpy.replication import rules
+from dkronpy.replication import advice, rules
 from dkronpy.replication.etcd.process import LOADED_PER_SECOND
 from dkronpy.replication.situation import TICK, Situation
 from dkronpy.replication.survey import LOOKING, Compare, Fingerprint
@@ -22,6 +22,10 @@ log = logging.getLogger(__name__)
 
 STUCK_SECONDS: Final = 15.0
 """How long a member with a small store may make no progress."""
+DEADLOCK_SECONDS: Final = 20.0
+"""How long members with a small store may take to elect a leader."""
+_LONGEST_STEP: Final = 3 * TICK
+"""The most seconds that count between two checks. A machine that was frozen has had no chance to get on."""
 
 
 async def fingerprint(here: Situation, revision: int) -> str:
@@ -81,7 +85,7 @@ class Standstill:
         here, now = self._here, time.monotonic()
         revision = None if here.state is None else here.state.revision
         behind = here.etcd.process.running and rules.is_left_behind(here.me, here.survey.others, here.membership)
-        passed = min(now - self._checked, 3 * TICK)  # a machine that was frozen has had no chance to catch up
+        passed = min(now - self._checked, _LONGEST_STEP)
         self._seconds = self._seconds + passed if behind and revision == self._revision else 0.0
         self._revision, self._checked = revision, now
         working = {fellow.url: fellow.etcd.size for fellow in here.fellows if fellow.etcd is not None and fellow.quorum}
@@ -91,3 +95,33 @@ class Standstill:
             self._seconds = 0.0  # a new copy would not help
             return None
         return "its etcd reaches the others but does not follow them, probably because a disk has gone back in time"
+
+
+class Deadlock:
+    """Notices members that are a majority and reach each other, but will never elect a leader.
+
+    etcd only talks to the members that its own log names, at the addresses that are recorded there, and only a leader
+    can correct these. After moves, or with a disk from before a change of members, too few may be connected."""
+
+    def __init__(self, situation: Situation) -> None:
+        self._here = situation
+        self._electors: set[tuple[str, int]] = set()
+        self._seconds = 0.0
+        self._checked = time.monotonic()
+
+    async def check(self) -> None:
+        """Update `deadlocked`. Call it after each survey. Raises OSError."""
+        here, now, file = self._here, time.monotonic(), self._here.directory.etcd_file
+        leaderless = here.etcd.process.running and not any(member.quorum for member in here.members)
+        electors = advice.electors(here.view()) if leaderless else []
+        processes = {(elector.name, elector.started) for elector in electors}
+        unchanged = bool(processes) and processes == self._electors
+        self._seconds = self._seconds + min(now - self._checked, _LONGEST_STEP) if unchanged else 0.0
+        self._electors, self._checked = processes, now
+        if self._seconds < DEADLOCK_SECONDS + (file.stat().st_size if file.exists() else 0) / LOADED_PER_SECOND:
+            here.deadlocked = False
+        elif not here.deadlocked:
+            if any(await asyncio.gather(*(why_unreachable(elector.url) for elector in electors))):
+                self._seconds = 0.0  # a closed port explains it
+            else:
+                here.deadlocked = True

@@ -118,6 +118,7 @@ class DataDirectory:
         self.etcd = path / "etcd"
         """etcd's working directory, with its socket, log and certificates."""
         self.etcd_data = self.etcd / "data"
+        self.etcd_file = self.etcd_data / "member/snap/db"
         self.kept_etcd = self.etcd / "bin" / "etcd"
         """A copy of the program that has last worked here."""
         self.snapshots = path / "snapshots"

@@ -60,6 +60,7 @@ class Seatholder:
         self._seated = seated
         self._detour = Detour(self._routes)
         self._standstill = consistency.Standstill(situation)
+        self._deadlock = consistency.Deadlock(situation)
         self._began = self._had_quorum = time.monotonic()
         situation.caught_up = self._began  # the time before it had this seat is no lag
         self._joining = not situation.membership.settled and not situation.directory.has_etcd_data()
@@ -82,7 +83,7 @@ class Seatholder:
                 for task in tasks:
                     task.cancel()
         finally:
-            here.etcd_down, here.on_disk, here.differs = "", None, ()
+            here.etcd_down, here.on_disk, here.differs, here.deadlocked = "", None, (), False
             await self._detour.close()
         return reason
 
@@ -96,6 +97,7 @@ class Seatholder:
         try:
             if here.membership.settled and (reason := await self._standstill.why_stuck()):
                 return reason
+            await self._deadlock.check()
             if reason := await (self._with_majority() if here.quorum else self._without_majority()):
                 return reason
             here.etcd.renew_certificate(here.membership.seats)

@@ -75,6 +75,8 @@ class Standing(msgspec.Struct, frozen=True):
     """The RPC addresses of the other servers that its gossip believes to be alive."""
     etcd_down: bool = False
     """Whether its etcd keeps ending, or can't be started. One that only waits for a majority does not answer either."""
+    deadlocked: bool = False
+    """Whether it has long reached enough other members for a majority, and they have still elected no leader."""
     progress: Progress | None = None
     lag: float = 0.0
     """Seconds since its etcd was last known to have everything that the majority has."""

@@ -74,6 +74,7 @@ class Situation:
         """What this server's etcd said last; None if it did not answer."""
         self.etcd_down = ""
         """Why this server's etcd does not run."""
+        self.deadlocked = False
         self.on_disk: Progress | None = None
         """How new the data in etcd's file is, while there is no majority."""
         self.caught_up = time.monotonic()
@@ -115,6 +116,7 @@ class Situation:
             newest=membership.newest,
             version=membership.version,
             etcd_down=bool(self.etcd_down),
+            deadlocked=self.deadlocked,
             progress=self._progress(),
             lag=time.monotonic() - self.caught_up if self.quorum else 0.0,
             differs=self.differs,

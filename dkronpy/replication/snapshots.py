@@ -91,7 +91,7 @@ async def progress_on_disk(directory: DataDirectory, keys: Keys) -> Progress:
 
 
 async def _read_etcd(directory: DataDirectory, *, running: bool) -> tuple[int, Pairs]:
-    file = directory.etcd_data / "member/snap/db"
+    file = directory.etcd_file
     try:
         return await asyncio.to_thread(_read, file, running=running)
     except BlockingIOError:

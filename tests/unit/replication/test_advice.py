@@ -45,6 +45,7 @@ def test_unhealthy_members_still_make_a_majority():
         (ClusterView(stranded("s1"), refusing={"s2": "can't be asked: TLS"}), "s2 runs, but can't be asked: TLS"),
         (ClusterView(stranded("s1"), silent=["s2"]), "s2 counts as alive"),
         (ClusterView(stranded("s1"), [stranded("s2")]), "check that each etcd-port is open"),
+        (ClusterView(stranded("s1", deadlocked=True), [stranded("s2")]), "check that each etcd-port is open"),
         (ClusterView(stranded("s1"), [member("s2"), member("s3")]), "the store works on s2, s3"),
     ],
 )
@@ -89,6 +90,20 @@ def test_a_disk_from_before_its_server_last_joined_has_no_vote():
         assert "start s3 again; if that is impossible, run dkron cluster recover on s2" in advice.no_majority(view)
     assert "s1: its disk has gone back in time" in advice.no_majority(ClusterView(recent, [old]))
     assert advice.why_harmful(ClusterView(recent, [old]), snapshot=False) is None
+
+
+@pytest.mark.parametrize(
+    ("others", "fix"),
+    [
+        (["s2"], "start s3 again; if that is impossible, run dkron cluster recover on s2"),
+        (["s2", "s3"], "in time: run dkron cluster recover on s2"),
+    ],
+)
+def test_a_majority_that_can_never_elect_a_leader_is_recovered_on_the_newest(others, fix):
+    s1, (s2, *rest) = stranded("s1", deadlocked=True), [stranded(name, 9, deadlocked=True) for name in others]
+    assert fix in advice.no_majority(ClusterView(s1, [s2, *rest]))
+    assert "s2 has newer data" in advice.why_harmful(ClusterView(s1, [s2, *rest]), snapshot=False)
+    assert advice.why_harmful(ClusterView(s2, [s1, *rest]), snapshot=False) is None
 
 
 def test_the_metrics_show_each_member():

@@ -182,6 +182,10 @@ class Fleet:
     def _old_disks_follow(self, serving: list[Machine]) -> bool:
         return self.witnessed and all(machine in serving for machine in self.machines if machine.disk.rewound)
 
+    def forget_destroyed_marks(self) -> None:
+        """Stop expecting the marks that are on no disk any more."""
+        self.kept &= {mark for machine in self.machines for mark in machine.marks()}
+
     def excuse(self) -> None:
         """Allow the fires up to now to have run twice."""
         self._excused = time.time() + _SCHEDULED_AHEAD

@@ -127,6 +127,19 @@ def no_majority(fleet: Fleet, sees: Sees) -> None:
         fleet.restart_with_new_flags(machine)
 
 
+def deadlock(fleet: Fleet, sees: Sees) -> None:
+    """On loopback, members that have all moved can't find each other."""
+    for machine in fleet.machines:
+        machine.power_off()
+        machine.move()
+    for machine in fleet.machines:
+        fleet.restart_with_new_flags(machine)
+    sees(fleet.machines[0].problems)
+    fleet.settle()
+    _, recover = next(fleet.remedies())
+    recover()
+
+
 def no_server(fleet: Fleet, _: Sees) -> None:
     s1 = fleet.machines[0]
     s1.empty()  # a server takes a snapshot when it has joined, and then only once an hour
@@ -153,6 +166,7 @@ ROWS = {
     "`… is a copy of its data directory`": twin,
     "`two stores can't be merged`": second_store,
     "`the store has no majority without …`": no_majority,
+    "`… can't elect a leader for the store`": deadlock,
     "no server is left": no_server,
 }
 

@@ -81,7 +81,7 @@ class Operator:
 
     def _empty(self, machine: Machine) -> None:
         machine.empty()
-        self.fleet.kept &= {mark for other in self.fleet.machines for mark in other.marks()}
+        self.fleet.forget_destroyed_marks()
         machine.boot()
 
     def _copy_back(self, machines: list[Machine]) -> None:
@@ -92,6 +92,8 @@ class Operator:
         fleet.witnessed = bool(fleet.serving()) and not any(machine.disk.rewound for machine in fleet.machines)
         for machine in machines:
             machine.copy_back()
+        fleet.forget_destroyed_marks()
+        for machine in machines:
             machine.boot()
         fleet.settle()
         fleet.witnessed = False
