@@ -23,7 +23,8 @@ def remedies(fleet: Fleet, sight: Sight) -> Iterator[Remedy]:
     machine, says = sight.machine, sight.says
     if re.search(r"with the current key in --encrypt|check the address and --encrypt", says):
         for stale in fleet.machines:
-            if stale.wanted and not stale.has_key(fleet.key) and (stale is machine or stale.name in says):
+            meant = stale is machine or any(name in says for name in stale.names)
+            if meant and stale.wanted and not stale.has_key(fleet.key):
                 yield f"give {stale.name} the current key", partial(fleet.restart_with_new_flags, stale)
     if found := re.search(r"to add this machine again, delete (\S+)", says):
         yield f"delete the etcd data of {machine.name}", partial(_delete, machine, found[1])

@@ -59,10 +59,13 @@ class Machine(ClusterNode):
         self.copy: Disk | None = None
         self.wanted = False
         """Whether the operator has started it, and not stopped it since."""
+        self.names = {name}
+        """All that it has had. Servers that have not met it since know its address by an earlier one."""
         self._logged_before = 0
 
     def boot(self) -> None:
         self.options, self.wanted = [f"--encrypt={self.key}", *self.flags], True
+        self.names.add(self.name)
         self._logged_before = len(self.logged())
         self.start(self.joins)
 
