@@ -7,6 +7,8 @@ import time
 from collections.abc import Callable
 from typing import Final
 
+from msgspec.structs import replace
+
 from dkronpy.replication import advice, rules
 from dkronpy.replication.files import Membership, ReplicationError, Stage
 from dkronpy.replication.meeting import FOUND_WITHIN_SECONDS
@@ -34,6 +36,7 @@ async def find_seat(here: Situation, rejection: Callable[[], str | None]) -> boo
         rejected, others = rejection(), await here.roll_call()
         host = rules.host_of(here.me, others)
         if host is not None:
+            _remember(here, host)
             problem = await _ask_for_seat(here, host)
         elif rejected and not here.survey.alive():
             raise ReplicationError(f"this server can't join: {rejected}; check the address and --encrypt")
@@ -47,6 +50,13 @@ async def find_seat(here: Situation, rejection: Callable[[], str | None]) -> boo
             return host is not None
         here.report(problem)
         await here.pause(HURRY if host is not None or time.monotonic() < hurried else TICK / 2)
+
+
+def _remember(here: Situation, host: rules.Standing) -> None:
+    """Keep this server from making a second store if the host fails before it has given a seat. That lasts until the
+    next start only, so that a server that was denied a seat can still be started on its own."""
+    if host.used and not here.membership.cluster:
+        here.membership = replace(here.membership, cluster=host.cluster, generation=host.generation)
 
 
 async def _ask_for_seat(here: Situation, host: rules.Standing) -> str | None:

@@ -238,8 +238,8 @@ def why_wait(me: Standing, others: Sequence[Standing], silent: Sequence[str], ex
         return f"waits for an answer from {', '.join(silent)}: check that their RPC port can be reached"
     if earlier := [server for server in everybody if server.cluster]:
         return (
-            f"{names(earlier)} belonged to a cluster, but no server with its store answers: start one of them; if all "
-            "are lost, run dkron cluster recover --snapshot FILE"
+            f"{names(earlier)} belongs to a cluster, but no server with its store answers: start one of them; if all "
+            "are lost, run dkron cluster recover --snapshot FILE, or begin anew with another --data-dir"
         )
     if len(everybody) < expect:
         return f"waits for {expect} servers (bootstrap-expect), sees {len(everybody)}: {names(everybody)}"

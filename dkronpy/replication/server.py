@@ -18,6 +18,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from dkronpy.catalog.keys import encode
 from dkronpy.gossip.gossip import Gossip
 from dkronpy.history.contract import HistoryError
 from dkronpy.model.member import Member
@@ -47,7 +48,7 @@ from dkronpy.replication.survey import (
     Stands,
 )
 from dkronpy.rpc.dialer import Dialer
-from dkronpy.store.contract import Store, StoreError
+from dkronpy.store.contract import Put, Store, StoreError
 from dkronpy.store.embedded.store import SqliteStore
 from dkronpy.tasks import needed
 
@@ -390,6 +391,8 @@ class Replication:
         here = self.here
         here.directory.set_store_aside()
         store = await self._opened_file()
+        if (epoch := here.mirror.epoch) is not None:  # or the mirror would take this for the store before, emptied
+            await store.commit([], [Put(here.mirror.keys.epoch(), encode(epoch.value))])
         here.note(Membership(Stage.ALONE, new_id()))  # the store's file is enough to say so
         self._use(store)
 

@@ -151,3 +151,26 @@ def test_an_unused_server_joins_later_and_either_of_two_can_stop(first: Cluster)
         first.start()
     verdict = first.judge(since, int(time.time()))
     assert (verdict.missed, verdict.doubled) == ([], [])
+
+
+@pytest.mark.parametrize("used", [True, False])
+def test_the_first_server_is_lost_before_it_has_given_a_seat(make_cluster, used) -> None:
+    """The second one has given up its own, unused store by then. It makes another only if nobody misses the first."""
+    s1, s2 = make_cluster(store=None, servers=2).servers
+    hanging = s1.folder / "etcd"
+    hanging.write_text('#!/bin/sh\n[ "$1" = --version ] && exec etcd --version\nexec sleep 120\n')
+    hanging.chmod(0o755)
+    s1.options, s2.options = [f"--etcd={hanging}"], []
+    for server in (s1, s2):
+        server.start([])
+        until(server.leads, 60, f"{server.name} leads a cluster of its own")
+    if used:
+        s1.call("PUT", "/v1/roles/mine", {"level": "viewer"})
+    s2.stop()
+    s2.start([s1.gossip_addr])
+    until(lambda: "another server asks to join" in s1.logged(), 60, "s2 asks for a seat")
+    s1.clean_up()
+    if used:
+        assert_soon(lambda: "no server with its store answers" in s2.problems(), 60, "s2 waits")
+    else:
+        assert_soon(s2.leads, 60, "s2 leads again")

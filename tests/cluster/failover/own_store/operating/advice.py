@@ -9,7 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from tests.cluster.failover.own_store.operating.machines import Disk, Machine
-from tests.cluster.failover.own_store.operating.sights import Sight
+from tests.cluster.failover.own_store.operating.sights import Sight, to_start
 
 if TYPE_CHECKING:
     from tests.cluster.failover.own_store.operating.fleet import Fleet
@@ -47,6 +47,8 @@ def _without_majority(fleet: Fleet, says: str) -> Iterator[Remedy]:
     """Each of these messages asks to start the other servers first. A server that has ended says why that fails."""
     if stopped := [machine for machine in fleet.machines if not machine.alive]:
         yield from ((f"start {machine.name}", machine.boot) for machine in stopped if not machine.wanted)
+    elif any(map(fleet.named, to_start(says))):
+        return  # it runs already, and its own message says what is wrong
     elif (found := re.search(r"run dkron cluster recover on (\w+)", says)) and (survivor := fleet.named(found[1])):
         yield f"recover on {survivor.name}", partial(fleet.recover, survivor, advised=True)
 

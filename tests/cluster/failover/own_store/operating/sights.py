@@ -78,6 +78,11 @@ def _get(machine: Machine, path: str) -> Any:
         return None
 
 
+def to_start(says: str) -> set[str]:
+    """Return the servers that a message takes for stopped."""
+    return {name for names in re.findall(r"start ([\w, ]+) again", says) for name in names.split(", ")}
+
+
 def untruths(sights: Sequence[Sight]) -> Iterator[str]:
     """Yield what breaks the rule that there is one leader, and that servers tell the truth. Each may hold for a
     moment."""
@@ -94,9 +99,9 @@ def untruths(sights: Sequence[Sight]) -> Iterator[str]:
             yield f"{sight.name} counts on {stopped}, which does not run"
         if ghosts := {name for name in sight.sees if name.startswith("s")} - running.keys():
             yield f"{sight.name} takes {ghosts} for alive"
-        down = {name for names in re.findall(r"start ([\w, ]+) again", sight.says) for name in names.split(", ")}
-        if down & running.keys():
-            yield f"{sight.name} advises starting {down}, which runs"
+        for name in to_start(sight.says) & running.keys():
+            if sight.machine.can_recognize(running[name].machine):
+                yield f"{sight.name} advises starting {name}, which runs"
         if sight.healthy and (sight.marks is None or (sight.tolerates or 0) < 0):
             yield f"{sight.name} is healthy without a store that works"
         if sight.healthy and not any(running[name].leads for name in {sight.name, *sight.working} & running.keys()):
