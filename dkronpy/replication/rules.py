@@ -178,13 +178,15 @@ def why_end(me: Standing, others: Sequence[Standing]) -> str | None:
     return two_stores(meant_for[0], me) if meant_for else None
 
 
-def why_not_lead(me: Standing, others: Sequence[Standing]) -> str | None:
-    """Return why this server may not lead although its store works: another leader may run the same jobs."""
+def why_not_lead(me: Standing, others: Sequence[Standing], refusals: str = "") -> str | None:
+    """Return why this server may not lead although its store works: another leader may run the same jobs. `refusals`
+    says why servers that run can't be asked. One of them may have the recovered store, so that comes first."""
     if me.obsolete:
-        return (
-            "the cluster was recovered without this server, so it does not lead: start a server that has the recovered "
-            f"store, or let this one reach it; if those are lost for good, run dkron cluster recover on {me.name}"
+        fix = refusals or (
+            "start a server that has the recovered store, or let this one reach it; if those are lost for good, run "
+            f"dkron cluster recover on {me.name}"
         )
+        return f"the cluster was recovered without this server, so it does not lead: {fix}"
     for rival in stronger_rivals(me, others):
         if rival.works and rival.stage is not Stage.OUTSIDE:
             return f"this server does not lead: {two_stores(rival, me)}"

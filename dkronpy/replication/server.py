@@ -329,7 +329,8 @@ class Replication:
         if not self._looked_around:
             barred = "this server looks for the nodes that it knew"
         else:
-            barred = rules.why_not_lead(me, others) if me.works or me.obsolete else None
+            refusals = advice.about_refusals(here.view(me).refusing)
+            barred = rules.why_not_lead(me, others, refusals) if me.works or me.obsolete else None
             barred = barred or rules.why_diverged(me, others)
             if barred and barred != self.barred and not rules.why_give_up(me, others):
                 log.warning("%s", barred)

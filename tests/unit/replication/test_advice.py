@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from dkronpy.replication import advice
+from dkronpy.replication import advice, rules
 from dkronpy.replication.advice import OTHER_KEY, ClusterView
 from dkronpy.replication.gauges import StoreGauges
 from dkronpy.replication.rules import Progress
@@ -71,6 +71,14 @@ def test_all_survivors_point_to_the_one_with_the_newest_data():
         assert "recover on s2, which has the newest data" in advice.no_majority(view)
     assert "s2 has newer data than s1" in advice.why_harmful(ClusterView(old, [recent]), snapshot=False)
     assert advice.why_harmful(ClusterView(recent, [old]), snapshot=False) is None
+
+
+def test_an_obsolete_server_advises_no_recovery_that_it_would_refuse():
+    obsolete = member("s1", newest=1)
+    assert "cluster recover on s1" in rules.why_not_lead(obsolete, [])
+    reason = rules.why_not_lead(obsolete, [], advice.about_refusals({"s2": OTHER_KEY}))
+    assert "shares no key with s2" in reason
+    assert "cluster recover" not in reason
 
 
 def test_a_cluster_is_not_recovered_twice():
