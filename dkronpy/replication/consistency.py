@@ -25,7 +25,7 @@ STUCK_SECONDS: Final = 15.0
 DEADLOCK_SECONDS: Final = 20.0
 """How long members with a small store may take to elect a leader."""
 _LONGEST_STEP: Final = 3 * TICK
-"""The most seconds that count between two checks. A machine that was frozen has had no chance to get on."""
+"""The most seconds that count between two checks. A machine that was frozen could not make progress meanwhile."""
 
 
 async def fingerprint(here: Situation, revision: int) -> str:

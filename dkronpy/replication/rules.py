@@ -76,7 +76,7 @@ class Standing(msgspec.Struct, frozen=True):
     etcd_down: bool = False
     """Whether its etcd keeps ending, or can't be started. One that only waits for a majority does not answer either."""
     deadlocked: bool = False
-    """Whether it has long reached enough other members for a majority, and they have still elected no leader."""
+    """Whether it reaches enough other members for a majority, but they have elected no leader for a long time."""
     progress: Progress | None = None
     lag: float = 0.0
     """Seconds since its etcd was last known to have everything that the majority has."""

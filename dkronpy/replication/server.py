@@ -392,7 +392,8 @@ class Replication:
         here = self.here
         here.directory.set_store_aside()
         store = await self._opened_file()
-        if (epoch := here.mirror.epoch) is not None:  # or the mirror would take this for the store before, emptied
+        # Without the epoch, the mirror would conclude that the previous store has been emptied.
+        if (epoch := here.mirror.epoch) is not None:
             await store.commit([], [Put(here.mirror.keys.epoch(), encode(epoch.value))])
         here.note(Membership(Stage.ALONE, new_id()))  # the store's file is enough to say so
         self._use(store)
