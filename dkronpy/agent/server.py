@@ -55,6 +55,7 @@ from dkronpy.replication import survey
 from dkronpy.replication.files import ReplicationError, Stage
 from dkronpy.replication.gauges import StoreGauges
 from dkronpy.replication.history import history as replicated
+from dkronpy.replication.other_keys import OtherKeys
 from dkronpy.replication.server import Neighbours, Replication
 from dkronpy.replication.situation import Situation, introduction
 from dkronpy.rpc.dialer import Dialer
@@ -95,7 +96,8 @@ class Server:
         at_start = settings()
         self._keys = Keys(at_start.keyspace)
         embedded = at_start.backend is Backend.EMBEDDED
-        here = Situation(at_start, members, rpc_keys, self._cluster_time) if embedded else None
+        self._other_keys = OtherKeys(lambda: gossip.with_other_key)
+        here = Situation(at_start, members, rpc_keys, self._cluster_time, self._other_keys) if embedded else None
         self._store = MonitoredStore(make_store(at_start) if here is None else here.store)
         metrics.store_failing.set_function(lambda: self._store.failing_seconds)
         self.mirror = Mirror(self._store, self._keys)
@@ -241,7 +243,7 @@ class Server:
             election_connections.PATH: election_connections.handler(settings.node_name, keys, self.candidacy.received),
             drill.PATH: self.drilled.handler(),
             moving.PATH: self._mover.handler(),
-            survey.PATH: survey.handler(settings.node_name, keys, reply),
+            survey.PATH: survey.handler(settings.node_name, keys, reply, self._other_keys.note_call),
             **({} if self._replicated is None else {replicated.PATH: self._replicated.handler()}),
         }
 

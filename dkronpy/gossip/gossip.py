@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from dkronpy.gossip.codec.framing import Keyring, key_digest
+from dkronpy.gossip.codec.framing import Keyring, MissingKeyError, key_digest
 from dkronpy.gossip.codec.messages import Address
 from dkronpy.gossip.codec.msgpack import CodecError
 from dkronpy.gossip.codec.serf_messages import KeyRequest, KeyResponse, decode_as, encode_serf
@@ -133,6 +133,10 @@ class Gossip:
         self.rejection: str | None = None
         """Why the last `join` failed, if a node rejected this one; otherwise empty. None until a `join` has ended."""
         self._rejection = ""
+        self.seeds: set[Address] = set()
+        """The addresses that the last `join` was given."""
+        self.with_other_key: set[Address] = set()
+        """The nodes that answered the last attempt to join them with a key that this node does not have."""
 
     # ---- life
 
@@ -244,6 +248,7 @@ class Gossip:
             except UnreachableError as error:
                 log.warning("can't join: %s", error)
         resolved.pop(self.address, None)  # every node may have the same list, which then includes itself
+        self.seeds = set(resolved)
         self._rejection = ""
         joined = sum(await asyncio.gather(*map(self._join, resolved)))
         self.rejection = "" if joined else self._rejection
@@ -258,23 +263,33 @@ class Gossip:
     async def reach(self, address: Address) -> None:
         """Exchange the lists of members with the node at this address, if there is one."""
         try:
-            await self._driver.push_pull(address, join=True)
+            await self._exchange_members(address)
         except UnreachableError as error:
             log.debug("can't join: %s", error)
-        else:
-            self._driver.do(self._serf.announce_join)
 
     async def _join(self, address: Address) -> bool:
         try:
-            await self._driver.push_pull(address, join=True)
+            await self._exchange_members(address)
         except UnreachableError as error:
             log.warning("can't join: %s", error)
             if isinstance(error, RejectedError):
                 self._rejection = str(error)
             return False
         log.info("joined through %s", address)
-        self._driver.do(self._serf.announce_join)
         return True
+
+    async def _exchange_members(self, address: Address) -> None:
+        """Raises UnreachableError."""
+        try:
+            await self._driver.push_pull(address, join=True)
+        except UnreachableError as error:
+            if isinstance(error.__cause__, MissingKeyError):
+                self.with_other_key.add(address)
+            else:
+                self.with_other_key.discard(address)
+            raise
+        self.with_other_key.discard(address)
+        self._driver.do(self._serf.announce_join)
 
     # ---- events, queries and keys
 

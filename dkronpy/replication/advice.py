@@ -25,7 +25,7 @@ class ClusterView:
     silent: Sequence[str] = ()
     """The servers that gossip believes to be alive, but that have not answered."""
     refusing: Mapping[str, str] = field(default_factory=dict[str, str])
-    """Why servers can't be asked although something answers at their address, by name."""
+    """Why servers can't be asked although they seem to run, by name. A node whose name is unknown is described."""
 
     @property
     def members(self) -> list[Standing]:
@@ -79,8 +79,8 @@ def about_refusals(refusing: Mapping[str, str]) -> str:
     """Return why servers that run can't be asked, and the fix."""
     if other_key := sorted(name for name, reason in refusing.items() if reason == OTHER_KEY):
         return (
-            f"this server shares no key with {', '.join(other_key)}, which answers at its address: start the server "
-            "that was down while the key was changed with the current key in --encrypt"
+            f"this server shares no key with {', '.join(other_key)}: restart whichever was down while the key was "
+            "changed, with the current key in --encrypt"
         )
     return "; ".join(f"{name} runs, but {reason}" for name, reason in sorted(refusing.items()))
 

@@ -15,6 +15,8 @@ CALL_INTERVAL_SECONDS: Final = 0.5
 CALL_TIMEOUT_SECONDS: Final = 1.0
 FOUND_WITHIN_SECONDS: Final = 2.0
 """The time in which a cluster finds a server that starts at the address of one of its members."""
+SEED_INTERVAL_SECONDS: Final = 5.0
+"""The time between two calls of the nodes of `retry-join`. One with another key logs a warning for each."""
 _FORMER_MEMBERS: Final = 8
 """How many of the nodes that it knew a server contacts at its start."""
 
@@ -32,6 +34,22 @@ async def call_absent_members(here: Situation, gossip: Gossip) -> None:
         apart = {server.gossip for server in servers if server.name not in alive or here.name not in server.sees}
         await _reach(gossip, [Address(*address) for address in apart if address is not None])
         await asyncio.sleep(CALL_INTERVAL_SECONDS)
+
+
+async def keep_calling_seeds(here: Situation, gossip: Gossip) -> None:
+    """Call the seeds for as long as this server is stranded. `retry-join` itself ends with its first success."""
+    while True:
+        await asyncio.sleep(SEED_INTERVAL_SECONDS)
+        if here.me.stranded:
+            await call_seeds(gossip)
+
+
+async def call_seeds(gossip: Gossip) -> None:
+    """Try to join the absent nodes of `retry-join`, and those that had another key, to learn which run now. The latter
+    get all of gossip's timeout, because a slow answer must not allow a recovery."""
+    alive = {Address(member.addr, member.port) for member in gossip.members() if member.alive}
+    absent = gossip.seeds - alive - gossip.with_other_key
+    await asyncio.gather(_reach(gossip, [*absent]), *map(gossip.reach, gossip.with_other_key))
 
 
 async def look_around(here: Situation, gossip: Gossip) -> None:

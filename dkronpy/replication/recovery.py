@@ -14,10 +14,11 @@ from msgspec.structs import replace
 
 from dkronpy.backup.restore import AHEAD
 from dkronpy.catalog.keys import Keys, encode
+from dkronpy.gossip.gossip import Gossip
 from dkronpy.model.job import CatchupPolicy, Job
 from dkronpy.model.records import Cursor, Pause
 from dkronpy.planning.fires import count_fires, readable_schedule
-from dkronpy.replication import advice
+from dkronpy.replication import advice, meeting
 from dkronpy.replication.control import Recover, RecoveryPlan, Survivor
 from dkronpy.replication.files import Membership, ReplicationError, Stage
 from dkronpy.replication.situation import TICK, Situation
@@ -26,18 +27,21 @@ from dkronpy.store.contract import Delete, Put, Store, StoreError
 from dkronpy.store.embedded.store import SqliteStore
 
 GOSSIP_PATIENCE_SECONDS: Final = 30.0
-"""How long a recovery waits for gossip to find out that silent servers have failed."""
+"""How long a recovery waits for the first attempt to join, and for gossip to find out that silent servers have
+failed."""
 _NAMED_JOBS: Final = 20
 
 
-async def check(here: Situation, request: Recover) -> None:
+async def check(here: Situation, gossip: Gossip, request: Recover) -> None:
     """Raise ReplicationError if this server should not continue alone."""
     deadline, snapshot = time.monotonic() + GOSSIP_PATIENCE_SECONDS, request.file is not None
     while True:
+        await meeting.call_seeds(gossip)
         await here.roll_call()
         if reason := advice.why_needless(here.view(), snapshot=snapshot):
             raise ReplicationError(reason)
-        if request.force or here.view().refusing or not here.survey.silent or time.monotonic() > deadline:
+        unsure = here.survey.silent or (here.me.joins and gossip.rejection is None)
+        if request.force or here.view().refusing or not unsure or time.monotonic() > deadline:
             break
         await asyncio.sleep(TICK / 2)
     if here.membership.stage is Stage.MEMBER and not here.quorum:

@@ -101,6 +101,11 @@ class Standing(msgspec.Struct, frozen=True):
         """Whether it has heard that the cluster was recovered without it."""
         return self.newest > self.generation
 
+    @property
+    def stranded(self) -> bool:
+        """Whether it belongs to a cluster, but needs other servers or a recovery to go on."""
+        return bool(self.cluster) and (self.obsolete or not self.works)
+
     def supersedes(self, other: Standing) -> bool:
         """Whether the cluster was recovered without the other server."""
         return bool(self.cluster) and self.cluster == other.cluster and self.generation > other.generation
@@ -235,12 +240,12 @@ def why_wait(me: Standing, others: Sequence[Standing], silent: Sequence[str], ex
     servers that are alive but have not answered."""
     everybody = [me, *others]
     if outdated := [other for other in others if other.stage is not Stage.NEW]:
-        return f"{names(outdated)} only has the store from before a recovery: see what its /health advises"
+        return f"the store on {names(outdated)} is from before a recovery: see what /health advises there"
     if silent:
         return f"waits for an answer from {', '.join(silent)}: check that their RPC port can be reached"
     if earlier := [server for server in everybody if server.cluster]:
         return (
-            f"{names(earlier)} belongs to a cluster, but no server with its store answers: start one of them; if all "
+            f"{names(earlier)} belonged to a cluster, but no server with its store answers: start one of them; if all "
             "are lost, run dkron cluster recover --snapshot FILE, or begin anew with another --data-dir"
         )
     if len(everybody) < expect:

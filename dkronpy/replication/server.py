@@ -295,6 +295,7 @@ class Replication:
                 needed(group, history.run(self.here.survey.dialer), "the history")
             needed(group, self._serve_control(), "control")
             needed(group, self._meet_others(), "the search for absent members")
+            needed(group, meeting.keep_calling_seeds(self.here, self._neighbours.gossip), "the calls of the seeds")
             while not self._stopping:
                 self._review()
                 try:
@@ -329,7 +330,7 @@ class Replication:
         if not self._looked_around:
             barred = "this server looks for the nodes that it knew"
         else:
-            refusals = advice.about_refusals(here.view(me).refusing)
+            refusals = advice.about_refusals(here.view(me).refusing) if me.obsolete else ""
             barred = rules.why_not_lead(me, others, refusals) if me.works or me.obsolete else None
             barred = barred or rules.why_diverged(me, others)
             if barred and barred != self.barred and not rules.why_give_up(me, others):
@@ -435,7 +436,7 @@ class Replication:
     # ---- recovery
 
     async def _ask_to_recover(self, request: Recover) -> RecoveryPlan:
-        await recovery.check(self.here, request)
+        await recovery.check(self.here, self._neighbours.gossip, request)
         plan = await recovery.plan(self.here, request)
         if not request.dry_run:
             self._recovery = pending = _Recovery(request, asyncio.get_running_loop().create_future())

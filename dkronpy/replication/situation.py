@@ -19,9 +19,10 @@ from dkronpy.config import Settings
 from dkronpy.model.member import Member
 from dkronpy.model.store_id import generations
 from dkronpy.replication import rules
-from dkronpy.replication.advice import ClusterView
+from dkronpy.replication.advice import OTHER_KEY, ClusterView
 from dkronpy.replication.etcd.local import LocalEtcd
 from dkronpy.replication.files import DataDirectory, Membership, Stage
+from dkronpy.replication.other_keys import OtherKeys
 from dkronpy.replication.rules import EtcdState, Progress, Standing
 from dkronpy.replication.store import MovableStore
 from dkronpy.replication.survey import Survey
@@ -59,7 +60,12 @@ class Situation:
     mirror: Mirror
 
     def __init__(
-        self, settings: Settings, nodes: Callable[[], Sequence[Member]], keys: Keys, now: Callable[[], int]
+        self,
+        settings: Settings,
+        nodes: Callable[[], Sequence[Member]],
+        keys: Keys,
+        now: Callable[[], int],
+        other_keys: OtherKeys,
     ) -> None:
         self.settings = settings
         self.name = settings.node_name
@@ -69,6 +75,7 @@ class Situation:
         self.store = MovableStore()
         self.etcd = LocalEtcd(settings, self.directory, keys, self.wake)
         self.survey = Survey(self.name, nodes, keys)
+        self.other_keys = other_keys
         self.membership = Membership()
         self.state: EtcdState | None = None
         """What this server's etcd said last; None if it did not answer."""
@@ -146,9 +153,14 @@ class Situation:
     def view(self, me: Standing | None = None) -> ClusterView:
         """Return what this server knows of all servers. `me` may say more than the property does."""
         survey = self.survey
+        me = me or self.me
         known = self.membership.addresses.keys() | survey.alive().keys()
         refusing = {name: reason for name, reason in survey.refusing.items() if name in known}
-        return ClusterView(me or self.me, survey.others, survey.silent, refusing)
+        unanswered = known - {other.name for other in survey.others}
+        refusing |= dict.fromkeys(self.other_keys.callers_among(unanswered), OTHER_KEY)
+        if me.stranded and not refusing:
+            refusing = dict.fromkeys(self.other_keys.unnamed(), OTHER_KEY)
+        return ClusterView(me, survey.others, survey.silent, refusing)
 
     @property
     def quorum(self) -> bool:

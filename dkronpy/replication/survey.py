@@ -14,7 +14,7 @@ from dkronpy.model.member import Member
 from dkronpy.replication.advice import OTHER_KEY
 from dkronpy.replication.files import Membership, Stage
 from dkronpy.replication.rules import Standing
-from dkronpy.rpc.channel import Channel, ChannelError, Keys, Unauthenticated, answer, one_by_one
+from dkronpy.rpc.channel import Channel, ChannelError, Keys, Unauthenticated, UnknownKey, answer, one_by_one
 from dkronpy.rpc.dialer import Dialer, WrongPeer
 from dkronpy.rpc.tls import Handler, websocket_handler
 
@@ -176,15 +176,20 @@ def _refusal(error: Exception) -> str | None:
     return f"can't be asked: {error}"
 
 
-def handler(name: str, keys: Keys, reply: Callable[[Request], Awaitable[Reply]]) -> Handler:
-    """Return the handler of `PATH`."""
+def handler(
+    name: str, keys: Keys, reply: Callable[[Request], Awaitable[Reply]], on_other_key: Callable[[str, str], None]
+) -> Handler:
+    """Return the handler of `PATH`. `on_other_key` gets the claimed name and the host of a caller with another key."""
 
     async def serve(socket: web.WebSocketResponse) -> None:
+        host, *_ = socket.get_extra_info("peername") or ["an unknown address"]
         try:
             channel: Channel[Request] = await answer(socket, KIND, name, keys, Request)
             async with one_by_one(channel) as requests:
                 async for request in requests:
                     channel.send(await reply(request))
+        except UnknownKey as error:
+            on_other_key(error.claimed_name, host)
         except (ChannelError, OSError) as error:
             log.debug("a connection about the store has ended: %s", error)
 

@@ -133,6 +133,14 @@ class ChannelError(Exception):
     """The channel has ended: the peer is gone, has rejected this node, or has sent something invalid."""
 
 
+class UnknownKey(ChannelError):
+    """A client has greeted with a key that this node does not have. Nothing proves that `claimed_name` is its name."""
+
+    def __init__(self, claimed_name: str) -> None:
+        super().__init__(f"{claimed_name[:100]!r} does not know this cluster's key")
+        self.claimed_name = claimed_name
+
+
 class Hello(msgspec.Struct, frozen=True, array_like=True):
     """The client's greeting: the kind of connection, the protocol versions it speaks, its name, its nonce, and which of
     the cluster's keys it uses (see `auth.hint`)."""
@@ -359,7 +367,12 @@ async def answer(
     await socket.send_bytes(_encode(msgspec.structs.replace(welcome, proof=secret.proof("server"))))
     if refusal:
         raise ChannelError(f"rejected {hello.node[:100]!r}: {refusal}")
-    proof = await _raw(socket)
+    try:
+        proof = await _raw(socket)
+    except ChannelError as error:
+        if hello.hint != hint(key, hello.nonce):  # such a client hangs up when it has checked this side's proof
+            raise UnknownKey(hello.node) from error
+        raise
     try:
         secret.check("client", proof)
     except Unauthenticated as error:

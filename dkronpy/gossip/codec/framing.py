@@ -54,6 +54,10 @@ class KeyringError(ValueError):
     """The operation isn't possible with this key."""
 
 
+class MissingKeyError(CodecError):
+    """The data is encrypted with a key that this node does not have."""
+
+
 def key_digest(key: bytes) -> str:
     """Return a short text that identifies a key, and does not reveal it."""
     return hashlib.sha256(b"dkronpy removed key" + key).hexdigest()[:16]
@@ -117,7 +121,7 @@ class Keyring:
             except InvalidTag:
                 continue
             return _unpadded(plain) if data[0] == SealVersion.PADDED else plain
-        raise CodecError("no key can decrypt the data")
+        raise MissingKeyError("no key can decrypt the data")
 
 
 def _unpadded(plain: bytes) -> bytes:
@@ -294,7 +298,7 @@ class StreamReader:
 
     def _opened(self) -> bytes:
         if self._keyring is None:
-            raise CodecError("the stream is encrypted, but this node has no key")
+            raise MissingKeyError("the stream is encrypted, but this node has no key")
         head = self._data[:_SEALED_HEAD]
         end = _SEALED_HEAD + int.from_bytes(head[1:], "big")
         if len(head) < _SEALED_HEAD:

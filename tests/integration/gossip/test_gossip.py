@@ -567,3 +567,13 @@ async def test_a_node_that_was_down_during_a_change_of_keys_is_named_and_comes_b
             return GossipFiles(tmp_path / "n2").keyring(new).keys == second.gossip.keys() == (new, spare)
 
         await eventually(only_the_removed_key_is_gone)
+
+
+@pytest.mark.parametrize("key", [None, b"o" * 16])
+async def test_a_node_with_another_key_is_remembered_until_it_is_gone(tmp_path: Path, key: bytes | None) -> None:
+    async with our_node(tmp_path, "n1", profile=FAST, key=key) as node:
+        async with our_node(tmp_path, "n2", profile=FAST, key=b"n" * 16) as other:
+            assert await node.gossip.join([other.address, (HOST, 1)]) == 0
+            assert node.gossip.with_other_key == {other.address}
+        await node.gossip.reach(other.address)
+        assert node.gossip.with_other_key == set()

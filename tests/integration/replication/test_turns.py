@@ -15,6 +15,7 @@ from dkronpy.config import Settings
 from dkronpy.replication import situation
 from dkronpy.replication.etcd.process import EtcdProgram
 from dkronpy.replication.files import Membership, Seat, Stage
+from dkronpy.replication.other_keys import OtherKeys
 from dkronpy.replication.rules import EtcdState
 from tests.support.memory_store import MemoryStore
 from tests.support.processes import free_port
@@ -29,7 +30,7 @@ async def test_only_a_removed_key_ends_the_wait_for_an_absent_member(
     monkeypatch.setattr(situation, "TICK", 2 * situation.HURRY)
     keys, changes = [OLD], [[OLD], [NEW, OLD], [NEW, OLD], [NEW]]
     settings = Settings(server=True, node_name="s1", data_dir=tmp_path, bind_addr="127.0.0.1", etcd_port=free_port())
-    here = situation.Situation(settings, list, lambda: keys, time.time_ns)
+    here = situation.Situation(settings, list, lambda: keys, time.time_ns, OtherKeys(set))
     here.mirror, here.state = Mirror(MemoryStore(), Keys("dkron")), EtcdState("3.4.23", quorum=True)
     here.membership = Membership(Stage.MEMBER, seat=1, seats=(Seat(1, "s1", here.etcd.url), Seat(2, "s2", "")))
 

@@ -26,7 +26,7 @@ def test_exactly_one_of_several_new_servers_makes_the_store():
     [
         ([new("s2")], [], "waits for 3 servers (bootstrap-expect), sees 2: s1, s2"),
         ([new("s2"), new("s3")], ["s4"], "waits for an answer from s4"),
-        ([new("s2"), new("s3", cluster="c")], [], "s3 belongs to a cluster"),
+        ([new("s2"), new("s3", cluster="c")], [], "s3 belonged to a cluster"),
     ],
 )
 def test_no_store_is_made_while_another_may_exist(others, silent, reason):

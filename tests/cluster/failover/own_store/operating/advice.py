@@ -23,7 +23,7 @@ def remedies(fleet: Fleet, sight: Sight) -> Iterator[Remedy]:
     machine, says = sight.machine, sight.says
     if re.search(r"with the current key in --encrypt|check the address and --encrypt", says):
         for stale in fleet.machines:
-            meant = stale is machine or any(name in says for name in stale.names)
+            meant = stale is machine or any(name in says for name in (*stale.names, stale.gossip_addr))
             if meant and stale.wanted and not stale.has_key(fleet.key):
                 yield f"give {stale.name} the current key", partial(fleet.restart_with_new_flags, stale)
     if found := re.search(r"to add this machine again, delete (\S+)", says):

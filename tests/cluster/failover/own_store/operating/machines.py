@@ -61,7 +61,6 @@ class Machine(ClusterNode):
         """Whether the operator has started it, and not stopped it since."""
         self.names = {name}
         """All that it has had. Servers that have not met it since know its address by an earlier one."""
-        self._moved = False
         self._logged_before = 0
 
     def boot(self) -> None:
@@ -82,7 +81,6 @@ class Machine(ClusterNode):
 
     def move(self) -> None:
         self.port, self.rpc_port, self.gossip_port, self.etcd_port = (free_port() for _ in range(4))
-        self._moved = True
 
     def empty(self) -> None:
         self.power_off()
@@ -102,10 +100,6 @@ class Machine(ClusterNode):
 
     def has_key(self, key: str) -> bool:
         return key in (self.key, self.disk.key)
-
-    def can_recognize(self, other: Machine) -> bool:
-        """A server with another key can't prove who it is, and only shows by answering at its former address."""
-        return not other._moved or self.has_key(other.disk.key or other.key)
 
     def marks(self) -> frozenset[str]:
         """Return the marks on its disk. A server that has given up its store or its seat has none that count."""

@@ -90,7 +90,7 @@ def untruths(sights: Sequence[Sight]) -> Iterator[str]:
     for one, other in permutations(running.values(), 2):
         if one.leads and other.leads and other.name in one.sees:
             yield f"{one.name} leads, and sees {other.name}, which leads too"
-        if one.serves and other.name in one.sees and "cluster recover" in other.says:
+        if one.serves and "cluster recover" in other.says:
             yield f"{other.name} advises a recovery, but {one.name} is healthy"
         if one.serves and other.serves and other.name in one.sees and other.name not in one.working:
             yield f"{one.name} does not count {other.name}, which is healthy"
@@ -100,8 +100,7 @@ def untruths(sights: Sequence[Sight]) -> Iterator[str]:
         if ghosts := {name for name in sight.sees if name.startswith("s")} - running.keys():
             yield f"{sight.name} takes {ghosts} for alive"
         for name in to_start(sight.says) & running.keys():
-            if sight.machine.can_recognize(running[name].machine):
-                yield f"{sight.name} advises starting {name}, which runs"
+            yield f"{sight.name} advises starting {name}, which runs"
         if sight.healthy and (sight.marks is None or (sight.tolerates or 0) < 0):
             yield f"{sight.name} is healthy without a store that works"
         if sight.healthy and not any(running[name].leads for name in {sight.name, *sight.working} & running.keys()):
