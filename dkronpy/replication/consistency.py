@@ -67,6 +67,23 @@ async def _differing(here: Situation) -> set[str]:
     return {name for name, digest in digests.items() if digest != own}
 
 
+class _Stopwatch:
+    """Counts the seconds for which a condition has held at every check."""
+
+    def __init__(self) -> None:
+        self._seconds = 0.0
+        self._checked = time.monotonic()
+
+    def count(self, *, holds: bool) -> float:
+        now = time.monotonic()
+        self._seconds = self._seconds + min(now - self._checked, _LONGEST_STEP) if holds else 0.0
+        self._checked = now
+        return self._seconds
+
+    def reset(self) -> None:
+        self._seconds = 0.0
+
+
 class Standstill:
     """Notices an etcd that will never follow the others again.
 
@@ -76,23 +93,21 @@ class Standstill:
     def __init__(self, situation: Situation) -> None:
         self._here = situation
         self._revision: int | None = None
-        self._seconds = 0.0
-        self._checked = time.monotonic()
+        self._stopwatch = _Stopwatch()
 
     async def why_stuck(self) -> str | None:
         """Return why this member has to copy the records of the others, or None. Call it after each survey.
         Raises OSError."""
-        here, now = self._here, time.monotonic()
+        here = self._here
         revision = None if here.state is None else here.state.revision
         behind = here.etcd.process.running and rules.is_left_behind(here.me, here.survey.others, here.membership)
-        passed = min(now - self._checked, _LONGEST_STEP)
-        self._seconds = self._seconds + passed if behind and revision == self._revision else 0.0
-        self._revision, self._checked = revision, now
+        seconds = self._stopwatch.count(holds=behind and revision == self._revision)
+        self._revision = revision
         working = {fellow.url: fellow.etcd.size for fellow in here.fellows if fellow.etcd is not None and fellow.quorum}
-        if self._seconds < STUCK_SECONDS + max(working.values(), default=0) / LOADED_PER_SECOND:
+        if seconds < STUCK_SECONDS + max(working.values(), default=0) / LOADED_PER_SECOND:
             return None
         if here.etcd.process.lacks_room() or any(await asyncio.gather(*map(why_unreachable, working))):
-            self._seconds = 0.0  # a new copy would not help
+            self._stopwatch.reset()  # a new copy would not help
             return None
         return "its etcd reaches the others but does not follow them, probably because a disk has gone back in time"
 
@@ -106,22 +121,24 @@ class Deadlock:
     def __init__(self, situation: Situation) -> None:
         self._here = situation
         self._electors: set[tuple[str, int]] = set()
-        self._seconds = 0.0
-        self._checked = time.monotonic()
+        self._stopwatch = _Stopwatch()
 
     async def check(self) -> None:
         """Update `deadlocked`. Call it after each survey. Raises OSError."""
-        here, now, file = self._here, time.monotonic(), self._here.directory.etcd_file
+        here = self._here
         leaderless = here.etcd.process.running and not any(member.quorum for member in here.members)
         electors = advice.electors(here.view()) if leaderless else []
         processes = {(elector.name, elector.started) for elector in electors}
-        unchanged = bool(processes) and processes == self._electors
-        self._seconds = self._seconds + min(now - self._checked, _LONGEST_STEP) if unchanged else 0.0
-        self._electors, self._checked = processes, now
-        if self._seconds < DEADLOCK_SECONDS + (file.stat().st_size if file.exists() else 0) / LOADED_PER_SECOND:
+        seconds = self._stopwatch.count(holds=bool(processes) and processes == self._electors)
+        self._electors = processes
+        if not electors or seconds < DEADLOCK_SECONDS + self._seconds_to_load():
             here.deadlocked = False
         elif not here.deadlocked:
             if any(await asyncio.gather(*(why_unreachable(elector.url) for elector in electors))):
-                self._seconds = 0.0  # a closed port explains it
+                self._stopwatch.reset()  # a closed port explains it
             else:
                 here.deadlocked = True
+
+    def _seconds_to_load(self) -> float:
+        file = self._here.directory.etcd_file
+        return file.stat().st_size / LOADED_PER_SECOND if file.exists() else 0.0

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import time
-from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -26,7 +25,7 @@ def joining(complaint: str) -> member.Seatholder:
         settings=SimpleNamespace(etcd_quota=1 << 30),
         membership=Membership(Stage.MEMBER),
         me=Standing("s3", Stage.MEMBER),
-        directory=SimpleNamespace(has_etcd_data=lambda: False, etcd_file=Path("no such file")),
+        directory=SimpleNamespace(has_etcd_data=lambda: False),
         etcd=SimpleNamespace(process=process, program=nothing, start=nothing, renew_certificate=lambda _: None),
         survey=SimpleNamespace(others=[]),
         fellows=[],
