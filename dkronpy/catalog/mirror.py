@@ -136,6 +136,8 @@ class Mirror:
         """Names of the jobs that have this `hash_id`."""
         self.processors: dict[str, set[str]] = {}
         """Names of the jobs that have this processor."""
+        self.jobs_with_source = 0
+        """How many jobs have a `source`."""
         self.outages: set[str] = set()
         """Names of the jobs that are in an outage."""
         self.links: dict[str, dict[str, Versioned[Link]]] = {}
@@ -454,7 +456,8 @@ class Mirror:
         return [Change(kind, job, execution_id(*key[1:]), was, now) for key, was, now in pairs if was != now]
 
     def _index_job(self, name: str, old: Job, new: Job) -> None:
-        """Bring `dependents`, `hash_ids` and `processors` up to date. Most jobs are in none of them."""
+        """Bring what is derived from the jobs up to date. Most jobs are in none of the indexes."""
+        self.jobs_with_source += bool(new.source) - bool(old.source)
         if old.parent_job != new.parent_job or old.depends_on != new.depends_on:
             _index(self.dependents, name, {*old.parents}, {*new.parents})
         if old.hash_id != new.hash_id:

@@ -85,7 +85,7 @@ class Standing(msgspec.Struct, frozen=True):
     trusts_removed_key: bool = False
     """Whether its etcd still lets in members that only have a removed key."""
     replaceable: bool = False
-    """Whether it is a single server whose store only has what its job directory defines, and would define again."""
+    """Whether its store only has what a job directory defines, and would define again."""
 
     @property
     def quorum(self) -> bool:
@@ -131,7 +131,8 @@ def _rank(server: Standing, everybody: Sequence[Standing]) -> tuple[bool, bool, 
     was_joined = bool(server.era) or not server.joins
     started = min(member.started for member in members)
     used = any(member.used for member in members)
-    return used, bool(server.era), not server.replaceable, was_joined, -started, server.era or server.name
+    irreplaceable = bool(server.era) or not server.replaceable  # members can disagree on it while they load the store
+    return used, bool(server.era), irreplaceable, was_joined, -started, server.era or server.name
 
 
 def rivals(me: Standing, others: Sequence[Standing]) -> list[Standing]:
@@ -209,14 +210,16 @@ def about_rivals(me: Standing, others: Sequence[Standing]) -> str:
 def two_stores(rival: Standing, me: Standing, *, gives_way: bool = True) -> str:
     """Return what is wrong if there is this rival, and the fix. Both sides name the same server to be emptied, but
     only a single one that has never been recovered, and only beside a store that works. Any other may have the only
-    good data: machines that have replaced lost ones can make a stronger store before they meet it."""
+    good data: machines that have replaced lost ones can make a stronger store before they meet it. For the same
+    reason, a store with records of users is never named beside one that only has those of a job directory."""
     if rival.stage is Stage.OUTSIDE:
         return (
             f"{rival.name} is also a server, but uses another --backend, or a release that can't share an embedded "
             "store: give all servers the same backend and release, or start one of them without --server"
         )
     stronger, weaker = (rival, me) if gives_way else (me, rival)
-    hint = f" (probably {weaker.name})" if stronger.works and not (weaker.era or weaker.generation) else ""
+    may_be_better = weaker.era or weaker.generation or (stronger.replaceable and not weaker.replaceable)
+    hint = f" (probably {weaker.name})" if stronger.works and not may_be_better else ""
     return (
         f"{rival.name} is also a server, but has jobs or settings of its own, and two stores can't be merged: choose "
         f"one, and start the servers of the other with a new, empty --data-dir{hint}, or without --server"

@@ -8,7 +8,6 @@ import random
 import time
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager, suppress
-from itertools import chain
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -145,10 +144,12 @@ class Situation:
         return not mirror.loaded.is_set() or any((*named, mirror.settings, chosen))
 
     def _is_replaceable(self) -> bool:
-        if self.membership.stage is not Stage.ALONE or self.settings.job_dir is None or self._has_other_records():
+        mirror, stage = self.mirror, self.membership.stage
+        # The job directory of a cluster may be on another member.
+        has_directory = stage is Stage.MEMBER or (stage is Stage.ALONE and self.settings.job_dir is not None)
+        if not has_directory or self._has_other_records() or mirror.jobs_with_source < len(mirror.jobs):
             return False
-        defined = chain(self.mirror.jobs.values(), self.mirror.concurrency_groups.values())
-        return all(record.value.source for record in defined)
+        return all(group.value.source for group in mirror.concurrency_groups.values())
 
     def view(self, me: Standing | None = None) -> ClusterView:
         """Return what this server knows of all servers. `me` may say more than the property does."""

@@ -200,7 +200,7 @@ class Founding(Model[Site]):
             disk.generation,
             disk.era,
             used=disk.jobs or self.job_dir or not server.loaded,
-            replaceable=self.job_dir and not (disk.jobs or disk.era) and server.loaded,
+            replaceable=self.job_dir and not disk.jobs and server.loaded,
             joins=server.joins,
             started=server.started,
             etcd=EtcdState("", quorum=True) if site.majority(server) else None,

@@ -32,6 +32,7 @@ MODELS = [
     Clocks(),
     Clocks(others=True),
     Founding(),
+    Founding(job_dir=True),
     Founding(faults=2, grown=True),
     Founding(faults=2, grown=True, job_dir=True),
     Founding(servers=3, faults=2, grown=True),
@@ -47,6 +48,7 @@ MODELS = [
     pytest.param(Leading(servers=3), marks=FULL),
     pytest.param(Founding(faults=2), marks=FULL),
     pytest.param(Founding(servers=3), marks=FULL),
+    pytest.param(Founding(servers=3, job_dir=True), marks=FULL),
     pytest.param(Founding(faults=3, grown=True), marks=FULL),
 ]
 

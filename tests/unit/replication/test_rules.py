@@ -86,6 +86,8 @@ def test_a_store_in_use_does_not_end_for_an_unused_cluster_that_has_a_place_in_i
     ("first", "second", "named"),
     [
         (alone("s1", cluster="other", joins=True), member("s2"), {"s1"}),
+        (alone("s1", cluster="other", joins=True), member("s2", replaceable=True), set()),
+        (alone("s1", cluster="other", joins=True, replaceable=True), member("s2", replaceable=True), {"s1"}),
         (alone("s1", cluster="c", joins=True), member("s2", etcd=None), set()),
         (member("s1", etcd=None, era="other"), member("s2", etcd=None), set()),
     ],

@@ -1,4 +1,4 @@
-"""What a server concludes from nodes that have another key."""
+"""What a server concludes from nodes that have another key, and from its own records."""
 
 from __future__ import annotations
 
@@ -7,14 +7,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from dkronpy.catalog.keys import Keys
+from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.config import Settings
 from dkronpy.gossip.codec.messages import Address
+from dkronpy.model.job import Job
 from dkronpy.replication import other_keys
 from dkronpy.replication.advice import OTHER_KEY
 from dkronpy.replication.files import Membership, Stage
 from dkronpy.replication.situation import Situation
+from dkronpy.store.contract import Event
 from tests.unit.replication.standings import WORKS, member
 
 
@@ -59,3 +61,17 @@ def test_strangers_mean_nothing_to_a_working_store_or_a_new_server(here, rejecti
     assert here.view().refusing == {}
     here.state, here.survey.others, here.membership = None, [], Membership()
     assert here.view().refusing == {}
+
+
+def test_a_store_is_replaceable_while_all_its_jobs_come_from_a_directory(here):
+    here.mirror.loaded.set()
+    changes = [
+        ("a", Job(name="a", source="/jobs"), True),
+        ("b", Job(name="b"), False),
+        ("a", None, False),
+        ("b", Job(name="b", source="/jobs"), True),
+        ("b", Job(name="b"), False),
+    ]
+    for revision, (name, job, replaceable) in enumerate(changes, 1):
+        here.mirror._apply([Event(here.mirror.keys.job(name), job and encode(job), revision)])
+        assert here.me.replaceable is replaceable
