@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from dkronpy.catalog.keys import Keys
 from dkronpy.replication import advice, consistency, rules
 from dkronpy.replication.etcd.detour import Detour
-from dkronpy.replication.etcd.process import REMOVED
+from dkronpy.replication.etcd.process import OTHER_MEMBERS, REMOVED
 from dkronpy.replication.files import ReplicationError
 from dkronpy.replication.roster import Roster
 from dkronpy.replication.situation import HURRY, TICK, Situation
@@ -180,6 +180,8 @@ class Seatholder:
         ):  # it was too slow to answer when another server asked for a seat
             return "this server's seat was taken back before it had joined"
         if self._joining and self._crashes >= TRIES:
+            if OTHER_MEMBERS in here.etcd_down:  # they have changed, or one with an old disk has answered
+                return "its etcd has found other members than it expected"
             raise ReplicationError(
                 f"this server can't join: {here.etcd_down}; check that each server's etcd-port is open"
             )

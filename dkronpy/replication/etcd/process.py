@@ -30,6 +30,8 @@ _LITTLE_ROOM: Final = 128 << 20
 """etcd reserves two files of 64 MB for its log."""
 LOADED_PER_SECOND: Final = 1 << 20
 """Bytes of its store that even a slow etcd loads or receives in a second."""
+OTHER_MEMBERS: Final = "member count is unequal"
+"""What a new etcd says if the member that it asks lists more or fewer members than it was started with."""
 REMOVED: Final = "permanently removed"
 """What etcd says when it ends because its seat is gone."""
 _MARK: Final = "DKRON_OWN_ETCD"

@@ -46,6 +46,11 @@ async def test_asks_again_if_its_seat_was_taken_back() -> None:
     assert "seat was taken back" in await server.run()
 
 
+async def test_asks_again_if_the_members_have_changed() -> None:
+    server = joining("discovery failed: error validating peerURLs {…}: member count is unequal")
+    assert "other members than it expected" in await server.run()
+
+
 async def test_gives_up_if_its_etcd_keeps_ending_for_another_reason() -> None:
     with pytest.RaisesGroup(pytest.RaisesExc(ReplicationError, match="can't join: etcd has ended: panic")):
         await joining("panic").run()
