@@ -8,11 +8,14 @@ from typing import Final
 
 from dkronpy.gossip.codec.messages import Address
 from dkronpy.gossip.gossip import Gossip
+from dkronpy.net.sockets import why_unreachable
 from dkronpy.replication.files import ReplicationError
 from dkronpy.replication.situation import Situation
 
 CALL_INTERVAL_SECONDS: Final = 0.5
 CALL_TIMEOUT_SECONDS: Final = 1.0
+BUSY_TIMEOUT_SECONDS: Final = 10.0
+"""How long the copy of a disk waits for an original whose port is open."""
 FOUND_WITHIN_SECONDS: Final = 2.0
 """The time in which a cluster finds a server that starts at the address of one of its members."""
 SEED_INTERVAL_SECONDS: Final = 5.0
@@ -83,10 +86,22 @@ async def check_original(here: Situation, name: str) -> None:
     members = await here.survey.call(membership.addresses.items(), CALL_TIMEOUT_SECONDS)
     elsewhere = {membership.address, *(member.sees.get(name, "") for member in members)} - {"", own}
     for address in sorted(elsewhere):
-        originals = await here.survey.call([(name, address)], CALL_TIMEOUT_SECONDS)
+        if not await _is_listening(address):
+            continue
+        originals = await here.survey.call([(name, address)], BUSY_TIMEOUT_SECONDS)
         if originals and originals[0].cluster == membership.cluster:
             raise ReplicationError(
                 f"{name} is running at {address}, and {here.directory.path} is a copy of its data directory, or that "
                 "of the machine that it has replaced: to add a server, start it with another --node-name and an empty "
                 "--data-dir"
             )
+
+
+async def _is_listening(address: str) -> bool:
+    """The kernel accepts a connection at once, however busy the server is. So a server that has only moved does not
+    have to wait long at its former address."""
+    try:
+        async with asyncio.timeout(CALL_TIMEOUT_SECONDS):
+            return not await why_unreachable(f"tcp://{address}")
+    except TimeoutError:
+        return False
