@@ -90,10 +90,13 @@ def untruths(sights: Sequence[Sight]) -> Iterator[str]:
     for one, other in permutations(running.values(), 2):
         if one.leads and other.leads and other.name in one.sees:
             yield f"{one.name} leads, and sees {other.name}, which leads too"
-        if one.serves and "cluster recover" in other.says:
+        in_touch = other.name in {*one.sees, *one.members} or one.machine.gossip_addr in other.machine.joins
+        if one.serves and in_touch and "cluster recover" in other.says:
             yield f"{other.name} advises a recovery, but {one.name} is healthy"
         if one.serves and other.serves and other.name in one.sees and other.name not in one.working:
             yield f"{one.name} does not count {other.name}, which is healthy"
+        if one.serves and other.name in one.working - other.working:
+            yield f"{one.name} counts on {other.name}, which is no working member"
     for sight in running.values():
         if stopped := sight.working - running.keys():
             yield f"{sight.name} counts on {stopped}, which does not run"
