@@ -38,6 +38,12 @@ class ClusterView:
         return rules.absent(self.me, self.members)
 
     @property
+    def pending(self) -> list[Standing]:
+        """The other members that have yet to say how new their data is. Servers of 0.3.0, which name no `voters`, never
+        say that."""
+        return [fellow for fellow in rules.fellows(self.me, self.others) if fellow.voters and fellow.progress is None]
+
+    @property
     def unhealthy(self) -> list[Standing]:
         """The voters whose etcd works, but that have a fault of their own."""
         voters = [member for member in self.members if member.quorum and member.name in self.me.voters]
@@ -85,6 +91,10 @@ def about_refusals(refusing: Mapping[str, str]) -> str:
     return "; ".join(f"{name} runs, but {reason}" for name, reason in sorted(refusing.items()))
 
 
+def _about_silent(silent: Sequence[str]) -> str:
+    return f"{', '.join(silent)} counts as alive, but does not answer: if this lasts, check its rpc-port"
+
+
 # ---- While the store has a majority.
 
 
@@ -92,8 +102,8 @@ def failing_members(view: ClusterView) -> dict[str, str]:
     """Return a warning for each other voter that does not keep the store and the history up to date, by its name."""
     more = view.tolerates or 0
     margin = f"the loss of {more if more > 0 else 'no'} more of its servers"
-    answering = {other.name for other in view.others}
-    gone = [name for name in view.absent if name not in answering and name not in view.refusing]
+    running = {*(other.name for other in view.others), *view.silent, *view.refusing}
+    gone = [name for name in view.absent if name not in running]
     warnings = dict.fromkeys(
         gone,
         f"the store lacks {', '.join(gone)}, and survives {margin}: start it, start a new machine with its name, or "
@@ -102,6 +112,8 @@ def failing_members(view: ClusterView) -> dict[str, str]:
     for name in view.absent:
         if name in view.refusing:
             trouble = about_refusals({name: view.refusing[name]})
+        elif name in view.silent:
+            trouble = _about_silent([name])
         else:
             trouble = f"{name} says: {view.trouble_of(name) or 'its etcd is starting'}"
         warnings.setdefault(name, f"the store lacks {name}, and survives {margin}; {trouble}")
@@ -148,7 +160,7 @@ def why_others_may_run(view: ClusterView) -> str | None:
     if view.refusing:
         return about_refusals(view.refusing)
     if view.silent:
-        return f"{', '.join(view.silent)} counts as alive, but does not answer: if this lasts, check its rpc-port"
+        return _about_silent(view.silent)
     return None
 
 
@@ -162,6 +174,8 @@ def no_majority(view: ClusterView) -> str:
         return "the members of the store have no leader: if this lasts, check that each etcd-port is open"
     if reason := why_others_may_run(view):
         return f"this server has no majority in the store: {reason}"
+    if view.pending:
+        return f"the store has no majority, and this server waits to hear how new the data of {names(view.pending)} is"
     able, answering = {member.name for member in _able(view)}, {server.name for server in view.others}
     lacking = [name for name in view.me.voters if name not in able]
     down = [name for name in lacking if name not in answering and name != view.me.name]
@@ -201,6 +215,8 @@ def why_harmful(view: ClusterView, *, snapshot: bool) -> str | None:
         return None
     if _could_elect(view):
         return f"{names(_able(view))} run, and are a majority: wait, or check that each etcd-port is open"
+    if view.pending:
+        return f"{names(view.pending)} may have newer data than {view.me.name}: try again in a moment"
     if _revision(best := newest(view.members)) > _revision(view.me):
         return f"{best.name} has newer data than {view.me.name}: run dkron cluster recover on {best.name}"
     return None

@@ -27,8 +27,7 @@ from dkronpy.store.contract import Delete, Put, Store, StoreError
 from dkronpy.store.embedded.store import SqliteStore
 
 GOSSIP_PATIENCE_SECONDS: Final = 30.0
-"""How long a recovery waits for the first attempt to join, and for gossip to find out that silent servers have
-failed."""
+"""How long a recovery waits to learn which servers run, and how new their data is."""
 _NAMED_JOBS: Final = 20
 
 
@@ -38,10 +37,11 @@ async def check(here: Situation, gossip: Gossip, request: Recover) -> None:
     while True:
         await meeting.call_seeds(gossip)
         await here.roll_call()
-        if reason := advice.why_needless(here.view(), snapshot=snapshot):
+        view = here.view()
+        if reason := advice.why_needless(view, snapshot=snapshot):
             raise ReplicationError(reason)
-        unsure = here.survey.silent or (here.me.joins and gossip.rejection is None)
-        if request.force or here.view().refusing or not unsure or time.monotonic() > deadline:
+        unsure = view.silent or (view.pending and not snapshot) or (view.me.joins and gossip.rejection is None)
+        if request.force or view.refusing or not unsure or time.monotonic() > deadline:
             break
         await asyncio.sleep(TICK / 2)
     if here.membership.stage is Stage.MEMBER and not here.quorum:

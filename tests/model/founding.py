@@ -22,7 +22,7 @@ from dkronpy.model.store_id import TAG, StoreId, why_refuse
 from dkronpy.replication import advice, rules
 from dkronpy.replication.advice import ClusterView
 from dkronpy.replication.files import Membership, Stage
-from dkronpy.replication.rules import EtcdState, Standing
+from dkronpy.replication.rules import EtcdState, Progress, Standing
 from tests.model.checker import Model, Next
 
 Steps: TypeAlias = "Iterator[Next[Site]]"
@@ -206,6 +206,7 @@ class Founding(Model[Site]):
             etcd=EtcdState("", quorum=True) if site.majority(server) else None,
             voters=disk.voters,
             newest=disk.newest,
+            progress=Progress(0, 0),
             etcd_down=disk.stage is Stage.MEMBER and server.seat not in site.seats,
         )
 

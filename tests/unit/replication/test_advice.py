@@ -34,6 +34,12 @@ def test_a_member_tells_the_truth_about_the_others(others, refusing, tolerates, 
     assert [warning in risk for risk in advice.risks(view)] == ([True] if warning else [])
 
 
+def test_nobody_advises_replacing_a_member_that_is_only_slow():
+    (warning,) = advice.risks(ClusterView(member("s1"), [member("s2")], silent=["s3"]))
+    assert "s3 counts as alive, but does not answer" in warning
+    assert "cluster remove" not in warning
+
+
 def test_unhealthy_members_still_make_a_majority():
     assert ClusterView(member("s1", problem="full disk"), [SICK]).tolerates == 0
 
@@ -46,6 +52,10 @@ def test_unhealthy_members_still_make_a_majority():
         (ClusterView(stranded("s1"), silent=["s2"]), "s2 counts as alive"),
         (ClusterView(stranded("s1"), [stranded("s2")]), "check that each etcd-port is open"),
         (ClusterView(stranded("s1", deadlocked=True), [stranded("s2")]), "check that each etcd-port is open"),
+        (
+            ClusterView(stranded("s1", etcd_down=True), [member("s2", etcd=None)]),
+            "waits to hear how new the data of s2 is",
+        ),
         (ClusterView(stranded("s1"), [member("s2"), member("s3")]), "the store works on s2, s3"),
     ],
 )
@@ -79,6 +89,11 @@ def test_an_obsolete_server_advises_no_recovery_that_it_would_refuse():
     reason = rules.why_not_lead(obsolete, [], advice.about_refusals({"s2": OTHER_KEY}))
     assert "shares no key with s2" in reason
     assert "cluster recover" not in reason
+
+
+def test_a_recovery_does_not_wait_for_a_release_that_never_says_how_new_its_data_is():
+    view = ClusterView(stranded("s1", etcd_down=True), [member("s2", etcd=None, voters=())])
+    assert advice.why_harmful(view, snapshot=False) is None
 
 
 def test_a_cluster_is_not_recovered_twice():

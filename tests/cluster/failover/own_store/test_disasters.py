@@ -10,7 +10,7 @@ import time
 import pytest
 
 from tests.cluster.failover.own_store.operating.machines import copy_disk
-from tests.cluster.failover.own_store.test_lost_servers import epochs, jobs_run, lose, roles
+from tests.cluster.failover.own_store.test_lost_servers import epochs, jobs_run, lose, roles, status
 from tests.conftest import sample
 from tests.support.cluster import Cluster
 from tests.support.waiting import until
@@ -99,3 +99,20 @@ def test_an_agent_keeps_the_old_majority_from_leading_after_a_paused_recovery(ma
     assert [line for line in cluster.lines(0, float("inf")) if line[2] > recovered] == []
     s1.dkron("unpause")
     jobs_run(cluster)
+
+
+def test_a_recovery_waits_for_a_server_that_has_just_started_and_has_newer_data(make_cluster):
+    cluster = make_cluster(store=None)
+    cluster.start()
+    s1, s2, s3 = cluster.servers
+    lose(s3)
+    until(lambda: status(s1, s3) == "failed", 60, "s3 counts as failed")
+    s1.dkron("cluster", "remove", "s3")
+    s1.call("PUT", "/v1/roles/later", {"level": "viewer"})
+    lose(s1, s2)
+    cluster.launch(s3)
+    until(lambda: "cluster recover on s3" in s3.problems(), 60, "s3 takes itself for the only survivor")
+
+    cluster.launch(s1)
+    until(lambda: "permanently removed" in s3.logged(), 60, "the two have met")
+    assert "s1 has newer data than s3" in s3.dkron("cluster", "recover", f"--data-dir={s3.data}", "--yes", code=1)
