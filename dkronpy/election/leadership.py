@@ -106,6 +106,8 @@ class Leadership:
         """The mirror's revision at that time."""
         self._highest = 0
         """The highest epoch that this server knows of."""
+        self._last_led = 0
+        """The newest epoch that this server has led. If the store shows a lower one, it was restored."""
         self._claiming = False
         """Whether this server claims the lead, or has it."""
         self._returned = 0.0
@@ -175,7 +177,7 @@ class Leadership:
     def _renewing(self, now: float) -> str | None:
         """Return the leader if it is another server and may still be renewing its lease."""
         stored = self._mirror.epoch
-        if stored is None or stored.value.node == self._name:
+        if stored is None or stored.value.node == self._name or stored.value.epoch < self._last_led:
             return None
         starting = self._lease is None and now - self._began < FRESH  # it can't have seen a renewal yet
         renews = starting or self._claims.fresh(now, FRESH)  # a new leader's claim counts as its first renewal
@@ -247,6 +249,10 @@ class Leadership:
     def _note_epoch(self) -> None:
         if self._mirror.epoch is not None:
             self._highest = max(self._highest, self._mirror.epoch.value.epoch)
+            if self._mirror.epoch.value.epoch < self._last_led:
+                # This server remembers the runs that the store has lost. The former leader that the store names may
+                # have restarted since, and would start them again.
+                self._claims.permit_again()
 
     # ---- claim
 
@@ -312,7 +318,7 @@ class Leadership:
                 renewing = needed(group, self._renew_lease(epoch), "the lease's renewal")
                 await self._catch_up(epoch)
                 self._term = term = self._begin(epoch)
-                self.epoch = epoch.value.epoch
+                self.epoch = self._last_led = epoch.value.epoch
                 if self._stopping.is_set():
                     term.stop()
                 await asyncio.wait([needed(group, term.run(), "leading", asked=self._stopping.is_set)])

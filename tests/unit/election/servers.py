@@ -180,11 +180,11 @@ class Servers:
         assert leader is not None
         return leader
 
-    async def restore(self, entries: dict[str, Entry], revision: int) -> None:
+    async def restore(self, entries: dict[str, Entry], revision: int, *, downtime: float = 4) -> None:
         """Stop the store and start it again with this content."""
         for server in self.servers.values():
             server.store.cut()
-        await asyncio.sleep(4)
+        await asyncio.sleep(downtime)
         self.data.entries, self.data.revision = dict(entries), revision
         for server in self.servers.values():
             server.store.connect()

@@ -64,6 +64,35 @@ def test_decisions_and_runs_in_flight_are_written_back_to_a_restored_store() -> 
     run(main())
 
 
+@pytest.mark.parametrize("downtime", [0, 0.5, 1.4])
+@pytest.mark.parametrize("delay", [0.3, 1, 2])
+def test_a_former_leader_that_restarts_does_not_keep_the_runs_from_being_written_back(downtime, delay) -> None:
+    """The restored store names it as the leader, but it remembers nothing."""
+
+    async def main() -> None:
+        servers = Servers("s1", "s2", "s3")
+        former, data = await servers.wait_for_leader(), servers.data
+        data.commit([], [Put(KEYS.cursor(), encode(Cursor(5, "a", 7)))])
+        await asyncio.sleep(3)
+        snapshot, revision = dict(data.entries), data.revision
+        await former.kill()
+        await servers.wait_for_leader()
+        data.commit([], [Put(KEYS.cursor(), encode(Cursor(10, "a", 12)))])
+        await asyncio.sleep(5)
+
+        for server in servers.servers.values():
+            server.leadership._unable = lambda: None  # a watch of etcd outlasts a short outage, so the election stands
+        terms = len(servers.terms)
+        await servers.restore(snapshot, revision, downtime=downtime)
+        await asyncio.sleep(delay)
+        servers.start(former.name, 3)
+        await servers.until(lambda: len(servers.terms) > terms, 15)
+        assert KEYS.cursor.decode(data.entries[KEYS.cursor()].value) == Cursor(10, "a", 12)
+        await servers.close()
+
+    run(main())
+
+
 def test_finished_and_cancelled_triggers_are_not_repeated() -> None:
     async def main() -> None:
         servers = Servers("s1", "s2", "s3")
