@@ -40,11 +40,11 @@ def bound(host: str, port: int, kind: socket.SocketKind = socket.SOCK_STREAM) ->
     return made
 
 
-async def why_unreachable(url: str) -> str | None:
-    """Return why nothing takes connections at this URL, or None."""
+async def why_unreachable(url: str, seconds: float = _CONNECT_SECONDS) -> str | None:
+    """Return why nothing takes connections at this URL within `seconds`, or None."""
     address = urlsplit(url)
     try:
-        async with asyncio.timeout(_CONNECT_SECONDS):
+        async with asyncio.timeout(seconds):
             _, writer = await asyncio.open_connection(address.hostname, address.port)
     except OSError as error:
         return error.strerror or "no answer"

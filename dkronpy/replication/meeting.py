@@ -86,7 +86,9 @@ async def check_original(here: Situation, name: str) -> None:
     members = await here.survey.call(membership.addresses.items(), CALL_TIMEOUT_SECONDS)
     elsewhere = {membership.address, *(member.sees.get(name, "") for member in members)} - {"", own}
     for address in sorted(elsewhere):
-        if not await _is_listening(address):
+        # The kernel accepts a connection at once, however busy the server is. So a server that has only moved does not
+        # have to wait long at its former address.
+        if await why_unreachable(f"tcp://{address}", CALL_TIMEOUT_SECONDS):
             continue
         originals = await here.survey.call([(name, address)], BUSY_TIMEOUT_SECONDS)
         if originals and originals[0].cluster == membership.cluster:
@@ -95,13 +97,3 @@ async def check_original(here: Situation, name: str) -> None:
                 "of the machine that it has replaced: to add a server, start it with another --node-name and an empty "
                 "--data-dir"
             )
-
-
-async def _is_listening(address: str) -> bool:
-    """The kernel accepts a connection at once, however busy the server is. So a server that has only moved does not
-    have to wait long at its former address."""
-    try:
-        async with asyncio.timeout(CALL_TIMEOUT_SECONDS):
-            return not await why_unreachable(f"tcp://{address}")
-    except TimeoutError:
-        return False
