@@ -124,7 +124,11 @@ def test_servers_come_back_at_other_addresses(net: Network, make_cluster: Callab
         assert s3.call("GET", "/v1/roles/kept")
 
     def direct(server: ClusterNode) -> bool:
-        return b"HTTPS_PROXY=http" not in Path(f"/proc/{server.etcd_pid}/environ").read_bytes()
+        try:
+            environment = Path(f"/proc/{server.etcd_pid}/environ").read_bytes()
+        except (FileNotFoundError, ProcessLookupError):  # the agent is restarting its etcd
+            return False
+        return bool(environment) and b"HTTPS_PROXY=http" not in environment
 
     until(lambda: all(map(direct, cluster.servers)), 100, "no etcd needs its agent to reach the others")
     cluster.wait_for_store()
