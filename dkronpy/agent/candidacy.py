@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 
 from dkronpy.catalog.mirror import Change, Mirror, Versioned
 from dkronpy.config import Settings
-from dkronpy.election.claims import LEASE, Claims
+from dkronpy.election.claims import Claims
 from dkronpy.election.election import Election, ElectionConnections, Message, peers
 from dkronpy.election.leadership import Leadership, Term
 from dkronpy.election.raft import TICK
@@ -109,8 +109,13 @@ class Candidacy:
     def other_leader(self) -> str | None:
         """Return the leader if it is another server, as far as this one knows."""
         epoch = self._mirror.epoch
-        fresh = self._shared and self._claims.fresh(time.monotonic(), LEASE)
-        return epoch.value.node if epoch is not None and fresh and epoch.value.node != self._name else None
+        follows = self._shared and self._claims.follows(time.monotonic())
+        return epoch.value.node if epoch is not None and follows and epoch.value.node != self._name else None
+
+    @property
+    def watch_is_behind(self) -> bool:
+        """Whether this server has read a renewal of the lease that its watch has not shown."""
+        return self._claims.watch_is_behind
 
     def servers(self) -> list[Member]:
         """Return the servers that take part in elections, including failed ones, which may come back."""

@@ -363,7 +363,7 @@ class Server:
             for leader in replication.leaders():
                 if replication.here.membership.cluster in ("", leader.cluster):  # another cluster runs other jobs
                     return f"this server does not follow the leader, {leader.name}: runs start without it"
-        if self.mirror.fault is not None:
+        if self.mirror.fault is not None or self.candidacy.watch_is_behind:
             return "this server sees no leader: if the other servers see none either, no run starts"
         return "no server leads: no run starts"
 

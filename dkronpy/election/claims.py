@@ -57,6 +57,8 @@ class Claims:
         self._claimed: int | None = None
         self._patience = 0.0
         self._seen = 0.0
+        self._watched = 0.0
+        """When the watch last showed a change of the lease or the epoch. `_seen` also counts direct reads."""
         self._waiting_since = 0.0
         self._renewal: tuple[int, float] | None = None
         """The epoch and the time of the newest renewal."""
@@ -71,6 +73,11 @@ class Claims:
         """How many times longer than on a quick store the lease lasts now."""
         return min(max((max(self._gaps) - _JITTER) / RENEWAL, 1.0), _MOST_STRETCH)
 
+    @property
+    def watch_is_behind(self) -> bool:
+        """Whether a read has found a renewal since the watch last showed one."""
+        return self._seen > self._watched
+
     def renewed(self, now: float, epoch: int) -> None:
         """Note that the leader of `epoch` has renewed its lease."""
         if self._renewal is not None and self._renewal[0] == epoch:
@@ -79,7 +86,12 @@ class Claims:
         self.saw(now)
 
     def saw(self, now: float) -> None:
-        """Note that the lease or the epoch has changed in the store."""
+        """Note that the watch has shown a change of the lease or the epoch."""
+        self._watched = now
+        self.found_renewed(now)
+
+    def found_renewed(self, now: float) -> None:
+        """Note that the lease has changed in the store, whether or not the watch has shown that."""
         self._seen = now
         self.wait(now)
 
@@ -88,9 +100,14 @@ class Claims:
         self._waiting_since = now
         self._patience = LEASE * self.stretch + self._rng.random() * SPREAD
 
-    def fresh(self, now: float, span: float) -> bool:
-        """Whether the lease has changed in the last `span` seconds, stretched."""
-        return now - self._seen <= span * self.stretch
+    def fresh(self, now: float) -> bool:
+        """Whether the lease has changed in the last `FRESH` seconds, stretched."""
+        return now - self._seen <= FRESH * self.stretch
+
+    def follows(self, now: float) -> bool:
+        """Whether the watch has shown a leader within the last lease. A server whose watch is stuck may know from reads
+        that there is a leader, but sees nothing of its work."""
+        return now - self._watched <= LEASE * self.stretch
 
     def heard(self, now: float) -> None:
         """Note that this server hears the leader in the election, and sees its renewals."""
@@ -110,7 +127,7 @@ class Claims:
     def released(self) -> None:
         """Note that the leader has given up the lead. The first server to see it may claim, the others a little
         later."""
-        self._seen = self._waiting_since = -math.inf
+        self._seen = self._watched = self._waiting_since = -math.inf
         self._patience = 0.0
 
     def due(self, now: float, election: int | None) -> bool:

@@ -180,7 +180,7 @@ class Leadership:
         if stored is None or stored.value.node == self._name or stored.value.epoch < self._last_led:
             return None
         starting = self._lease is None and now - self._began < FRESH  # it can't have seen a renewal yet
-        renews = starting or self._claims.fresh(now, FRESH)  # a new leader's claim counts as its first renewal
+        renews = starting or self._claims.fresh(now)  # a new leader's claim counts as its first renewal
         return stored.value.node if renews else None
 
     def _knows_of_end(self, now: float) -> bool:
@@ -303,7 +303,7 @@ class Leadership:
         older = expired is None and entry is not None and entry.revision <= self._first_revision
         if lease != expired and not older:
             self._lease = lease
-            self._claims.saw(time.monotonic())
+            self._claims.found_renewed(time.monotonic())
             return None
         return Guard(self._keys.lease(), 0 if entry is None else entry.revision), guard(self._keys.epoch(), epoch)
 

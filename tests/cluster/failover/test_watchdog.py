@@ -6,6 +6,7 @@ import signal
 import time
 from collections.abc import Callable, Generator
 from pathlib import Path
+from urllib.error import HTTPError
 
 import pytest
 
@@ -117,6 +118,9 @@ def test_a_server_that_is_cut_off_from_the_store_blames_only_itself(watched: Clu
     deaf = stuck(server).with_suffix(".deaf")
     deaf.touch()
     until(lambda: f"server/{server.name}" in alarms(leader), 90, "the leader knows")
+    with pytest.raises(HTTPError) as unhealthy:
+        server.call("GET", "/health")
+    assert b"this server sees no leader" in unhealthy.value.read()
     deaf.unlink()
     until(lambda: alarms(leader) == {}, 90, "the alarm ends")
     until(lambda: len(subjects(mails)) > 1, 90, "people are told so")

@@ -40,9 +40,9 @@ def test_a_failed_claim_can_be_repeated_in_the_same_election() -> None:
 def test_an_attempted_claim_does_not_count_as_a_leader() -> None:
     claims = Claims(0.0, random.Random(1))
     claims.claimed(LEASE + 1, None)
-    assert not claims.fresh(LEASE + 1, LEASE)
+    assert not claims.follows(LEASE + 1)
     claims.saw(LEASE + 2)
-    assert claims.fresh(LEASE + 2, LEASE)
+    assert claims.follows(LEASE + 2)
 
 
 def test_a_change_of_leaders_does_not_stretch_the_lease() -> None:

@@ -45,6 +45,25 @@ def late_heartbeats(server: Server) -> None:
         election._ask_at_once(elected, {"type": "timeout_now", "term": election.term})
 
 
+def test_a_server_whose_watch_is_stuck_neither_follows_the_leader_nor_replaces_it() -> None:
+    async def main() -> None:
+        servers = Servers("s1", "s2", "s3")
+        leader = await servers.wait_for_leader()
+        await asyncio.sleep(3)
+        stuck, healthy = (server for server in servers.servers.values() if server is not leader)
+        stuck.mirror._apply = lambda events: None
+        terms = len(servers.terms)
+        await asyncio.sleep(LEASE)
+        for _ in range(30):
+            await asyncio.sleep(1)
+            assert not stuck.leadership._claims.follows(now())
+            assert healthy.leadership._claims.follows(now())
+        assert servers.terms[terms:] == []
+        await servers.close()
+
+    run(main())
+
+
 def test_raft_soon_elects_the_current_leader() -> None:
     async def main() -> None:
         servers = Servers("s1", "s2", "s3")
