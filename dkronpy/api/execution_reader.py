@@ -1,18 +1,19 @@
 """Reads executions from both places where they can be: those in flight from the store, finished ones from the history.
 
 An execution is written to the history before it is removed from the store. So reading the store first finds them
-all."""
+all, once this server's copy of the history has caught up."""
 
 from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
 import msgspec
 
 from dkronpy.api.answers import invalid
+from dkronpy.api.read_barrier import ReadBarrier
 from dkronpy.catalog.job_names import DeletedJobs
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.output_feed import OutputFeed
@@ -38,6 +39,7 @@ class ExecutionReader:
         self._mirror = mirror
         self._history = history
         self._feed = feed
+        self._barrier = ReadBarrier(mirror, history)
         self.deleted_jobs = DeletedJobs(mirror)
 
     async def get(self, key: Key) -> Execution | None:
@@ -45,6 +47,8 @@ class ExecutionReader:
         found until it has ended, so that it can be killed."""
         until = self.deleted_jobs.until.get(key[0])
         stored = self._mirror.executions.get(key[0], {}).get(key)
+        if stored is None:
+            await self._barrier.wait([key[0]])
         execution = await self._history.get(*key)
         if stored is not None:
             execution = stored.value if execution is None else _newer(stored.value, execution)
@@ -68,6 +72,7 @@ class ExecutionReader:
 
     async def _find_external(self, id: str, query: Query) -> list[Execution]:
         in_flight = [e for e in self._matching(query) if e.reported and e.reported == id]
+        await self._barrier.wait(_jobs_of(query))
         until = self.deleted_jobs.until
         return [
             execution
@@ -85,6 +90,7 @@ class ExecutionReader:
         Raises Problem 400 for an invalid cursor."""
         query, criteria = self._without_deleted(query, criteria)
         in_flight = list(self._matching(query))
+        await self._barrier.wait(_jobs_of(query))
         try:
             if cursor is not None:
                 place = decode_cursor(cursor)
@@ -120,6 +126,7 @@ class ExecutionReader:
         """Return how many executions match."""
         query, criteria = self._without_deleted(query, EVERYTHING)
         in_flight = list(self._matching(query))
+        await self._barrier.wait(_jobs_of(query))
         over = [execution for execution in in_flight if execution.state.final][:_MAX_LOOKUPS]
         less = sum([await self._history.get(*execution.key) is not None for execution in over])
         if criteria and (query.states is None or State.SKIPPED in query.states):
@@ -141,6 +148,7 @@ class ExecutionReader:
         fresh = [
             e for e in executions if e.state.final and e.output_size and e.key in self._mirror.executions.get(e.job, {})
         ]
+        await self._barrier.wait(execution.job for execution in executions)
         if not fresh:
             return
         try:
@@ -173,11 +181,16 @@ class ExecutionReader:
 
     def _matching(self, query: Query) -> Iterator[Execution]:
         in_flight = self._mirror.executions
-        names = query.jobs if query.job is None else (query.job,)
+        names = _jobs_of(query)
         for runs in in_flight.values() if names is None else [in_flight[name] for name in names if name in in_flight]:
             for stored in runs.values():
                 if _matches(stored.value, query):
                     yield stored.value
+
+
+def _jobs_of(query: Query) -> Collection[str] | None:
+    """Return the jobs to which a query is limited; None if it covers all jobs."""
+    return query.jobs if query.job is None else (query.job,)
 
 
 def _parsed(id: str) -> tuple[int, int, str] | None:
