@@ -155,6 +155,13 @@ def _could_elect(view: ClusterView) -> bool:
     return any(not voter.deadlocked for voter in electors(view))
 
 
+def _seen_by_newest(view: ClusterView) -> ClusterView:
+    """Return the view of the member that would recover. It may know voters that joined after this server's disk was
+    copied, and refuses a recovery until those have given up, too."""
+    best = newest(view.members)
+    return ClusterView(best, [member for member in view.members if member is not best])
+
+
 def why_others_may_run(view: ClusterView) -> str | None:
     """Return what shows that a server still runs although it can't be asked, or None."""
     if view.refusing:
@@ -170,7 +177,7 @@ def no_majority(view: ClusterView) -> str:
         return (
             f"the store works on {names(working)}, but not here yet: if this lasts, check that each etcd-port is open"
         )
-    if _could_elect(view):
+    if _could_elect(view) or (electors(view) and _could_elect(_seen_by_newest(view))):
         return "the members of the store have no leader: if this lasts, check that each etcd-port is open"
     if reason := why_others_may_run(view):
         return f"this server has no majority in the store: {reason}"

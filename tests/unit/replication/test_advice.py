@@ -129,6 +129,14 @@ def test_a_majority_that_can_never_elect_a_leader_is_recovered_on_the_newest(oth
     assert advice.why_harmful(ClusterView(s2, [s1, *rest]), snapshot=False) is None
 
 
+@pytest.mark.parametrize("given_up", [False, True])
+def test_old_disks_advise_a_recovery_on_a_later_member_only_once_it_would_agree(given_up):
+    s1, s3 = stranded("s1", deadlocked=True), stranded("s3", deadlocked=True)
+    s4 = stranded("s4", 9, voters=("s1", "s2", "s3", "s4"), deadlocked=given_up)
+    assert ("recover on s4" in advice.no_majority(ClusterView(s1, [s3, s4]))) == given_up
+    assert (advice.why_harmful(ClusterView(s4, [s1, s3]), snapshot=False) is None) == given_up
+
+
 def test_the_metrics_show_each_member():
     def samples(view):
         families = StoreGauges(lambda: view, 100, lambda: 7 * 10**9).collect()

@@ -106,6 +106,7 @@ class Fleet:
         done = _dkron(survivor, "cluster", "recover", f"--data-dir={survivor.data}", "--yes")
         assert "Traceback" not in done.stderr
         if done.returncode:
+            print(f"         refused: {done.stderr.strip()}")  # noqa: T201
             if advised:  # a message can be a moment behind, but must not stay
                 self._wait_for_calm(lambda: f"recover on {survivor.name}" not in dict(self.remedies()))
             return
