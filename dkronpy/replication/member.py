@@ -212,8 +212,9 @@ class Seatholder:
                 return "this server has joined again since its data was written, so its disk has gone back in time"
             case Unseated():
                 raise ReplicationError(
-                    f"{here.name} was removed from the cluster, or another machine has taken its place: to add "
-                    f"this machine again, delete {here.directory.etcd_data}"
+                    f"{here.name} was removed from the cluster, another machine has taken its place, or the other "
+                    "servers' disks are from before it joined (then keep a copy of its data directory, which has what "
+                    f"they have lost): to add this machine again, delete {here.directory.etcd_data}"
                 )
             case Denied(reason):
                 raise ReplicationError(f"this server can't join: {reason}")
