@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import time
 from collections.abc import Generator
+from functools import partial
 from typing import Any
+from urllib.error import HTTPError
 
 import pytest
 
@@ -26,6 +28,18 @@ def daily(ns: int) -> str:
     return f"{ns // MINUTE % 60} {ns // HOUR % 24} * * *"
 
 
+def import_run(server, job: str, run: dict[str, Any]) -> bool:
+    """Return False while the server is still deleting the history of the previous test's job of this name."""
+    try:
+        server.call("POST", f"/v1/jobs/{job}/executions?count", [run])
+    except HTTPError as error:
+        error.close()
+        if error.code != 409:
+            raise
+        return False
+    return True
+
+
 @pytest.fixture
 def night(dashboard: Dashboard) -> Generator[Dashboard]:
     server = dashboard.server
@@ -37,7 +51,7 @@ def night(dashboard: Dashboard) -> Generator[Dashboard]:
         began = due - DAY
         run: dict[str, Any] = {"group": began, "node_name": node["Name"], "state": "success", "exit_code": 0}
         times = {"started_at": rfc3339(began), "finished_at": rfc3339(began + 50 * MINUTE)}
-        server.call("POST", f"/v1/jobs/{name}/executions?count", [run | times])
+        until(partial(import_run, server, name, run | times), 60, "the run is imported")
     until(lambda: server.call("GET", "/v1/timeline/overlaps?group=night")["total"], 60, "the lengths are known")
     yield dashboard
     dashboard.browser.size(*WIDE)
