@@ -133,7 +133,8 @@ class Candidates:
                 alive.append(member.name)
             if member.name in self._drained and member.status in EXPECTED:
                 absent.append((member.name, "drained"))
-            elif member.status in EXPECTED and member.name not in self._reachable:
+            elif member.status in EXPECTED and not (member.alive and member.name in self._reachable):
+                # Gossip can report that a node has stopped before its session has ended.
                 absent.append((member.name, ""))
         if job.executor not in BUILT_IN:
             lost = (member for member in self._members if member.has_lost(job.executor) and member.status in EXPECTED)

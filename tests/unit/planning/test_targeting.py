@@ -37,6 +37,12 @@ def test_nodes_match_every_tag(tags: dict[str, str], names: list[str]) -> None:
     assert pick(tags, ALL, "abcs", random.Random(1)) == names
 
 
+@pytest.mark.parametrize("in_session", [(), ("gone", "left")])
+def test_a_failed_node_is_awaited_even_if_its_session_has_not_ended_yet(in_session) -> None:
+    nodes = Candidates([GONE, LEFT], (), in_session).of(Job("job", tags={"role": "web"}))
+    assert (nodes.pick(random.Random(1)), nodes.away) == ([], ["gone"])
+
+
 def test_the_smallest_count_applies_and_nodes_are_random() -> None:
     rng = random.Random(1)
     picked = {tuple(pick({"role": "web:1", "dc": "eu:2"}, [A, B, C], "abc", rng)) for _ in range(20)}
