@@ -162,6 +162,15 @@ class Rule(Document, frozen=True, gc=False, omit_defaults=True):
             raise ValueError("has no condition: name jobs, tags, metadata, groups or an owner; jobs: ['*'] are all")
 
 
+class Receives(StrEnum):
+    """What a channel is told, whichever other channels are."""
+
+    URGENT = "urgent"
+    """Everything about urgent jobs, and urgent alarms."""
+    ALL = "all"
+    """Everything about all jobs, and all alarms."""
+
+
 class Channel(Document, frozen=True, gc=False, omit_defaults=True):
     """A way to tell people. It has the field of exactly one of the `KINDS`."""
 
@@ -199,6 +208,8 @@ class Channel(Document, frozen=True, gc=False, omit_defaults=True):
     opsgenie: Integration | None = None
     alertmanager: ServiceUrl = ""
     """The URL of Prometheus's Alertmanager. Secret, because it may contain a login."""
+    receives: Annotated[Receives, CHOICE] | None = None
+    """`urgent` or `all`: it is told about those jobs and alarms, also if the jobs have other channels."""
 
     def check(self) -> None:
         given = [name for name in KINDS if getattr(self, name)]

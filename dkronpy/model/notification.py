@@ -169,6 +169,14 @@ class Outage(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The nodes on which the newest failure happened. An empty name stands for more of them."""
     cause: str = ""
     """What other jobs may fail for, too, in words: `db9 can't be reached`. It comes from the output."""
+    by_hand: bool = False
+    """Whether people started all of its runs."""
+    blocked_by: str = ""
+    """The broken job above this one, if that is the reason. `detail` says so in words, and the job has no such run."""
+    relapse: bool = False
+    """Whether it began soon after the outage before it. People then hear of its end only when that has lasted."""
+    continues: int = 0
+    """The `due` of an earlier outage whose end nobody was told. For whoever knows that one, this one is no news."""
 
     @property
     def of_job(self) -> bool:
@@ -256,6 +264,10 @@ class Subject(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Whether the receiver may still have an incident open for earlier trouble, which this must not join."""
     team: str = msgspec.field(default="", name="roles")
     """The job's team. Teams share no message and no limit."""
+    instead_of: str = ""
+    """The channel that should have been told, or `owner`, if a default channel is told in its place."""
+    undelivered: str = ""
+    """Why that channel was not told."""
 
     @property
     def ended(self) -> int:

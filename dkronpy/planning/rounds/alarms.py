@@ -44,7 +44,8 @@ def review_alarms(board: Board, round: Round) -> list[int]:
             title=alarm.title,
         )
         subject = Subject(name, outage, urgent=name in URGENT)
-        channels = [channel for channel in cluster_recipients(board.outbox.channels) if name != f"channel/{channel}"]
+        everybody = cluster_recipients(board.outbox.channels, urgent=subject.urgent)
+        channels = [channel for channel in everybody if name != f"channel/{channel}"]
         if alarm.ended:
             _tell_end(board, round, subject, channels, reported)
             del agenda.alarms[name]
