@@ -4,17 +4,22 @@ from __future__ import annotations
 
 import secrets
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
 from typing import Final
 from urllib.parse import quote
+
+from msgspec.structs import replace
+from pydantic import TypeAdapter, ValidationError
 
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.requests import LinkExpired, LinkNotFound, Links
 from dkronpy.catalog.writing import JobError, JobNotFound, NotBroken, Writer, guard
-from dkronpy.model.activity import Action, ObjectKind
+from dkronpy.model.activity import MAX_DETAIL, Action, AuditEntry, ObjectKind
 from dkronpy.model.credentials import TakeLink
+from dkronpy.model.differences import FieldValues
 from dkronpy.model.fields import SpecError
 from dkronpy.model.job import JobState
 from dkronpy.model.notification import OWNER
@@ -129,7 +134,7 @@ class Silences(Writer):
 
         def audit(old: Silence | None, _: None) -> Put:
             assert old is not None, "only a change is audited"
-            return self._audit(by, Action.DELETED, ObjectKind.SILENCE, old.job, detail=_summary(old))
+            return self._audit(by, Action.DELETED, ObjectKind.SILENCE, old.job, detail=_summary(old), old={"id": id})
 
         old, _ = await self._update(self._keys.silence, id, lambda _: None, audit)
         return old
@@ -152,11 +157,12 @@ class Silences(Writer):
             if job:
                 guards.append(guard(keys.job(job), mirror.jobs[job]))
             action = Action.ACKNOWLEDGED if silence.taken else Action.CREATED
+            detail = _names(silence, by) + _summary(silence)
             operations: list[Operation] = [
                 Put(keys.silence(id), encode(silence)),
                 *(Delete(keys.silence(other)) for other in replaced),
                 Put(keys.lineage, f"{silence.since} {job}".encode()),
-                self._audit(by, action, ObjectKind.SILENCE, job, detail=_names(silence, by) + _summary(silence)),
+                self._audit(by, action, ObjectKind.SILENCE, job, detail=detail, new=_values(id, silence)),
             ]
             if await self._commit(guards, operations, Deed(job, id)) is not None:
                 return id, silence
@@ -221,6 +227,43 @@ def _bad_times(silence: Silence, now: int) -> Iterator[tuple[str, str]]:
         yield "until", f"has passed: write a time after {rfc3339(now)[:19]}Z"
     elif is_over(silence, now):
         yield "windows", "none of them lies between now and the end of the silence: correct their times"
+
+
+# ---- Silences in the audit log, which outlasts them.
+
+
+def _values(id: str, silence: Silence) -> FieldValues:
+    """Return a silence as users write it, with its id and its author."""
+    spec = SilenceSpec(
+        silence.jobs,
+        silence.nodes,
+        silence.channels,
+        until=silence.until,
+        until_success=silence.until_success or None,
+        windows=silence.windows,
+        reason=silence.reason[:MAX_DETAIL],
+    )
+    return {**spec.document(), "for": None, "id": id, "by": silence.by}
+
+
+def audited_silences(acts: Iterable[AuditEntry]) -> dict[str, Silence]:
+    """Return the silences that these acts, oldest first, have made, by id. If somebody has ended or replaced one, that
+    is its `until`. Releases up to 0.3.0 record no values, so theirs are missing."""
+    silences: dict[str, Silence] = {}
+    takes: dict[str, str] = {}
+    reader = TypeAdapter(SilenceSpec)
+    for act in acts:
+        values = {one.field: one.new or one.old for one in act.changes}
+        id, by, taken = values.pop("id", ""), values.pop("by", ""), act.action == Action.ACKNOWLEDGED
+        ended = takes.get(act.name, "") if taken else id
+        if (old := silences.get(ended)) is not None:
+            silences[ended] = replace(old, until=min(old.until or act.at, act.at))
+        if taken:
+            takes[act.name] = id
+        if values:
+            with suppress(ValidationError, SpecError):  # the values were cut, or a later release wrote them
+                silences[id] = replace(reader.validate_python(values).silence(act.at, by, ()), taken=taken)
+    return silences
 
 
 def _names(silence: Silence, by: str) -> str:
