@@ -8,6 +8,7 @@ from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 from weakref import WeakKeyDictionary
 
 from aiohttp import web
+from msgspec.structs import replace
 
 from dkronpy.api.answers import Problem, no_job
 from dkronpy.catalog.chains import blockers
@@ -16,6 +17,7 @@ from dkronpy.model.access import EVERYTHING, Access, Need, Refusal, env_refusals
 from dkronpy.model.credentials import Via
 from dkronpy.model.fields import SpecError
 from dkronpy.model.job import Edit, Job
+from dkronpy.model.notification import Outage
 from dkronpy.model.silence import is_named
 from dkronpy.web.routes import is_dashboard
 
@@ -209,6 +211,12 @@ class Visibility:
         """Whether the caller may know that a job has this parent. Their own job may have one that they don't see."""
         stored = self._mirror.jobs.get(job)
         return self.sees(parent) or (stored is not None and parent in stored.value.parents and self.sees(job))
+
+    def seen_outage(self, job: str, outage: Outage) -> Outage:
+        """Return a job's outage without the name of a hidden job that blocks it."""
+        if not outage.blocked_by or self.sees_parent(job, outage.blocked_by):
+            return outage
+        return replace(outage, blocked_by="another job", detail="it waits for a job that your roles don't show")
 
     def hidden_relatives(self, name: str) -> frozenset[str]:
         """Return the names of the job's dependents and blockers that the caller may not see."""

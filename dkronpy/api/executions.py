@@ -291,7 +291,7 @@ def _with_start(shape: ExecutionShape) -> ExecutionShape:
 def _recovered(mirror: Mirror, execution: Execution) -> bool:
     """Whether the execution's job has worked since."""
     state = state_of(mirror, execution.job)
-    failing = state.outage is not None and not state.outage.ended and execution.group >= state.outage.group
+    failing = state.outage is not None and not state.outage.ended and 0 < state.outage.group <= execution.group
     return not failing and (state.last_success or 0) > (execution.finished or execution.decided)
 
 

@@ -45,11 +45,11 @@ class SubjectShape(msgspec.Struct, frozen=True):
     group: Int64
     """The run that failed first."""
     run_id: str
-    """The same as text; empty for an alarm."""
+    """The same as text; empty for an alarm and for a blocked job."""
     last_group: Int64
     """The run that failed last."""
     last_run_id: str
-    """The same as text; empty for an alarm."""
+    """The same as text; empty for an alarm and for a blocked job."""
     node: str
     """The node that is away, if that is the reason."""
     detail: str
@@ -61,6 +61,10 @@ class SubjectShape(msgspec.Struct, frozen=True):
     urgent: bool
     flapping: bool
     """Whether it is about a job that fails now and then, or has stopped that."""
+    instead_of: str
+    """The channel that should have been told, or `owner`, if this default channel is told in its place."""
+    undelivered: str
+    """Why that channel was not told."""
 
 
 class NotificationShape(msgspec.Struct, frozen=True):
@@ -73,7 +77,8 @@ class NotificationShape(msgspec.Struct, frozen=True):
     """The receiver, if the channel is `owner`."""
     made_at: Timestamp
     state: _Delivery
-    """`held`: the channel is quiet, or has reached its limit. `failed`: it was given up."""
+    """`held`: the channel is quiet or has reached its limit, or the message collects jobs with a common cause.
+    `failed`: it was given up."""
     ended_at: Timestamp | None
     """When it was sent or given up."""
     attempts: int
@@ -135,9 +140,10 @@ class NotificationRoutes:
                 job = JobFacts(subject, None if stored is None else stored.value)
             else:
                 job = current(subject, self._mirror, members, self._context.job_json.silences())
-            if job.subject.outage.cause and visibility.hides_output([subject.name]):
-                job = replace(job, subject=replace(job.subject, outage=replace(job.subject.outage, cause="")))
-            jobs.append(job)
+            outage = visibility.seen_outage(subject.name, job.subject.outage)
+            if outage.cause and visibility.hides_output([subject.name]):
+                outage = replace(outage, cause="")
+            jobs.append(replace(job, subject=replace(job.subject, outage=outage)))
         return Facts(notification, tuple(jobs), now)
 
 
@@ -193,4 +199,6 @@ def _subject(subject: Subject, occasion: Occasion) -> SubjectShape:
         occasion=occasion,
         urgent=subject.urgent,
         flapping=subject.flapping is not None,
+        instead_of=subject.instead_of,
+        undelivered=subject.undelivered,
     )

@@ -37,6 +37,8 @@ class OutageShape(msgspec.Struct, frozen=True, gc=False):
     node: str
     """The node that is away, if that is the reason."""
     detail: str
+    blocked: bool
+    """Whether it only waits for a broken job above it, and so has no run."""
     silence: SilenceShape | None
     """The active silence that covers it for all channels, a taken one first."""
     flapping: bool
@@ -103,7 +105,8 @@ class Outages:
                 since=rfc3339(outage.since),
                 count=outage.count,
                 node=outage.node,
-                detail=outage.detail,
+                detail=visibility.seen_outage(name, outage).detail,
+                blocked=outage.blocked_by != "",
                 silence=silence_shape(id, stored_silences[id].value, surroundings, now) if id else None,
                 flapping=flapping,
                 urgent=urgent,

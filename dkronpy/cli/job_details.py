@@ -51,12 +51,13 @@ def job_fields(job: Job, now: datetime, silences: Sequence[Silence] = ()) -> lis
 
     state, check = job_state(job), job.get("check", "")
     removed, outage = job.get("removed_from"), job.get("outage")
+    problem = outage and ("blocked by a job above it" if outage.get("blocked") else outage["problem"])
     missed = f", {job['missed_count']} missed" if job.get("missed_count") else ""
     return [
         Field("Name", job["name"]),
         Field("Display name", job["displayname"]),
         Field("State", state, state_style(state)),
-        Field("Broken", f"{outage['problem']}, since {both(outage['since'])}" if outage else "", "red"),
+        Field("Broken", f"{problem}, since {both(outage['since'])}" if outage else "", "red"),
         Field("Flaps", "yes: it keeps failing and working again" if job.get("flapping") else "", "yellow"),
         Field("Waits for", f"{', '.join(broken)} to work again" if (broken := job.get("blocked_by")) else "", "red"),
         *_silenced(job, silences, now),

@@ -43,7 +43,7 @@ _LISTING = Listing(
         Column("CHANNEL", lambda found: _receiver(found), whole=True),
         Column("STATE", lambda found: found["state"], style=state_style),
         Column("TITLE", lambda found: found["title"]),
-        Column("ERROR", lambda found: found["error"], rank=2, style="red"),
+        Column("ERROR", lambda found: found["error"] or _undelivered(found), rank=2, style="red"),
     ),
     ("id", "made_at", "channel", "address", "state", "ended_at", "attempts", "title", "error"),
 )
@@ -69,6 +69,7 @@ def show_notification(context: Context, arguments: Namespace) -> Exit:
             Field("Notification", notification["id"]),
             Field("Title", notification["title"]),
             Field("Channel", _receiver(notification)),
+            Field("Instead of", _undelivered(notification), "yellow"),
             Field("Made", show_time(notification["made_at"])),
             Field("State", _state(notification), state_style(notification["state"])),
             Field("Attempts", str(notification["attempts"] or "")),
@@ -80,7 +81,17 @@ def show_notification(context: Context, arguments: Namespace) -> Exit:
 
 
 def _receiver(found: Notification) -> str:
-    return f"{found['channel']} ({found['address']})" if found["address"] else found["channel"]
+    name = f"{found['channel']} ({found['address']})" if found["address"] else found["channel"]
+    return f"{name} for {', '.join(others)}" if (others := _instead_of(found)) else name
+
+
+def _instead_of(found: Notification) -> dict[str, str]:
+    """Return the channels that should have been told, and why they were not. Servers up to 0.3.0 don't say."""
+    return {one["instead_of"]: one["undelivered"] for one in found["subjects"] if one.get("instead_of")}
+
+
+def _undelivered(found: Notification) -> str:
+    return "; ".join(f"{channel}: {reason}" for channel, reason in _instead_of(found).items())
 
 
 def _state(found: Notification) -> str:

@@ -52,10 +52,11 @@ export function Delivery({ notification: { state, error } }) {
   return html`<span class="state tone-${tone}"><${Icon} name=${icon} />${word}</span>`;
 }
 
-/** Why a message has not been sent, and when that is tried again. */
-export function Delay({ notification: { state, error, attempts, next_attempt_at: next } }) {
+/** Why a message has not been sent, when that is tried again, and for which channels it stands in. */
+export function Delay({ notification: { state, error, attempts, next_attempt_at: next, subjects } }) {
   const again = state === 'held' ? `until ${show(next, 'short')}` : next && attempts ? `next attempt ${relative(next)}` : '';
-  return [error, again].filter(Boolean).join('; ');
+  const instead = subjects.filter((one) => one.instead_of).map((one) => `instead of ${one.instead_of}: ${one.undelivered}`);
+  return [...new Set(instead), error, again].filter(Boolean).join('; ');
 }
 
 /** The channel of a message, or the address of the job's owner. */

@@ -70,7 +70,7 @@ export function JobStatus({ job }) {
   if (job.disabled) return html`<${Shown} word="Disabled" icon="power" />`;
   if (job.waiting) return html`<${Shown} ...${STATES.queued} />`;
   if (job.shadow) return html`<${Shown} ...${SHADOW} />`;
-  if (job.blocked_by.length && ['', 'success'].includes(job.status)) return html`<${Shown} ...${BLOCKED} />`;
+  if ((job.blocked_by.length || job.outage?.blocked) && ['', 'success'].includes(job.status)) return html`<${Shown} ...${BLOCKED} />`;
   if (didNotRun(job)) return html`<${ProblemState} problem="missed" />`;
   const missed = job.check === 'ok' && job.status !== 'success'; // the last check was fine, but a later one did not take place
   return html`<${Shown} ...${(!missed && CHECKS[job.check]) || (STATUSES[job.status] ?? STATUSES[''])} />`;
@@ -123,10 +123,10 @@ const PROBLEMS = {
   unusual: { word: 'Unusual', tone: 'warn', icon: 'question' },
 };
 
-export const problemOf = (problem) => PROBLEMS[problem] ?? { word: problem, tone: 'bad', icon: 'alert' };
+export const problemOf = (problem, blocked) => (blocked ? BLOCKED : PROBLEMS[problem]) ?? { word: problem, tone: 'bad', icon: 'alert' };
 
-export function ProblemState({ problem }) {
-  return html`<${Shown} ...${problemOf(problem)} />`;
+export function ProblemState({ problem, blocked = false }) {
+  return html`<${Shown} ...${problemOf(problem, blocked)} />`;
 }
 
 export const TRIGGERS = {

@@ -46,7 +46,7 @@ function Row({ one, runs }) {
   const why = whyBroken(one);
   const allowed = (one.may_run ?? may('run')) && connection.value !== 'lost';
   return html`<li class=${silence ? 'calm' : ''}>
-    ${one.problem === 'failed' && run?.check ? html`<${State} run=${run} />` : html`<${ProblemState} problem=${one.problem} />`}
+    ${one.problem === 'failed' && run?.check ? html`<${State} run=${run} />` : html`<${ProblemState} problem=${one.problem} blocked=${one.blocked} />`}
     <span class="what">
       <${JobName} one=${one} />
       ${one.urgent && html` <span class="pill ${silence ? '' : 'bad'}">urgent</span>`}
@@ -58,7 +58,7 @@ function Row({ one, runs }) {
     <span class="since" title=${fullTime(one.since, job)}>since ${when(one.since, job)}${one.count > 1 && html`, <span class="nowrap">${counted(one.count, 'run', 'runs')}</span>`}</span>
     <span class="buttons">
       ${allowed && html`<${FailureButtons} job=${job} silence=${silence} trouble=${describe(one)} />`}
-      <${Again} one=${one} runs=${runs} allowed=${allowed} />
+      ${!one.blocked && html`<${Again} one=${one} runs=${runs} allowed=${allowed} />`}
     </span>
   </li>`;
 }
