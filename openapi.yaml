@@ -2272,9 +2272,13 @@ paths:
       tags: [schedules]
       operationId: explain
       x-needs: view
-      summary: Why the job ran, did not run, ran late or will run in the second that contains the given time.
+      summary: Why the job ran, did not run, ran late or will run in the second that contains the given time, and who was told.
       parameters:
         - {name: at, in: query, description: "Default: the job's next fire, or else now.", schema: {type: string, format: date-time}}
+        - name: run
+          in: query
+          description: The id of the run that `told` is about. Its time is then the default of `at`.
+          schema: {type: integer, format: int64, minimum: 1}
         - name: minute
           in: query
           description: If nothing happened in that second, explain the first fire in its minute, or else the closest run.
@@ -5247,16 +5251,28 @@ components:
           nullable: true
         alertmanager: {type: string, maxLength: 2000, nullable: true, description: 'The URL of Prometheus''s Alertmanager. Secret, because
             it may contain a login.'}
+        receives:
+          type: string
+          enum: [urgent, all, null]
+          nullable: true
+          description: '`urgent` or `all`: it is told about those jobs and alarms, also if the jobs have other channels.'
+        jsm:
+          type: object
+          properties:
+            key: {type: string, maxLength: 1000, description: Secret.}
+            server: {type: string, maxLength: 1000, nullable: true, description: 'A URL. Empty: Atlassian''s, which is the same for all
+                regions.'}
+          nullable: true
     Channel:
       type: object
       description: Where notifications go, without its secrets.
       required: [name, type, target, description, mail, webhook, notifier, notifier_config, default, cluster, rules, quiet, limit, escalate,
-        ntfy, pagerduty, opsgenie, secrets, fault, unused, updated_at, updated_by]
+        ntfy, pagerduty, opsgenie, receives, jsm, secrets, fault, unused, updated_at, updated_by]
       properties:
         name: {type: string}
         type:
           type: string
-          enum: [mail, slack, teams, mattermost, discord, ntfy, pagerduty, opsgenie, alertmanager, webhook, apprise, notifier]
+          enum: [mail, slack, teams, mattermost, discord, ntfy, pagerduty, jsm, opsgenie, alertmanager, webhook, apprise, notifier]
         target: {type: string, description: 'The receivers, the service or its host, the notifier, or the scheme of Apprise''s URL.'}
         description: {type: string}
         mail:
@@ -5330,6 +5346,16 @@ components:
           nullable: true
           required: [server]
         opsgenie:
+          type: object
+          properties:
+            server: {type: string}
+          nullable: true
+          required: [server]
+        receives:
+          type: string
+          enum: [urgent, all]
+          nullable: true
+        jsm:
           type: object
           properties:
             server: {type: string}
@@ -5642,8 +5668,8 @@ components:
     BrokenJob:
       type: object
       description: A job that does not work, with its newest bad run.
-      required: [job, problem, since, count, node, detail, silence, flapping, urgent, blocks, external, last_line, owner, notes, created_at,
-        updated_at, updated_by, may_run]
+      required: [job, problem, since, count, node, detail, blocked, silence, flapping, urgent, blocks, external, last_line, owner, notes,
+        created_at, updated_at, updated_by, may_run]
       properties:
         job: {type: string}
         problem:
@@ -5653,6 +5679,7 @@ components:
         count: {type: integer, description: The number of runs that failed.}
         node: {type: string, description: 'The node that is away, if that is the reason.'}
         detail: {type: string}
+        blocked: {type: boolean, description: 'Whether it only waits for a broken job above it, and so has no run.'}
         silence:
           type: object
           description: The active silence that covers it for all channels, a taken one first.
@@ -6431,7 +6458,7 @@ components:
       type: object
       description: 'Why a job ran, did not run or will run at a time: as a code in `verdict`, and in words in `explanation`.'
       required: [job, at, verdict, explanation, fire_time, next, definition, definition_since, definition_by, executions, state, before,
-        after]
+        after, told]
       properties:
         job: {type: string}
         at: {type: string, format: date-time}
@@ -6458,6 +6485,18 @@ components:
           type: array
           items: {$ref: '#/components/schemas/NearbyFire'}
           description: The fires and runs after that time, oldest first.
+        told:
+          type: object
+          description: Who heard of the trouble at that time, or without `at` of the job's newest; null if none is on record.
+          required: [at, run_id, about, receivers]
+          properties:
+            at: {type: string, format: date-time, description: 'When the run was due, or since when the job is blocked.'}
+            run_id: {type: string, description: Empty if the job is blocked.}
+            about: {type: string, description: The trouble in a few words.}
+            receivers:
+              type: array
+              items: {$ref: '#/components/schemas/ToldReceiver'}
+          nullable: true
     FieldChange:
       type: object
       description: A field that differs.
@@ -6605,6 +6644,9 @@ components:
           items: {type: string}
           description: The names of the cluster's open alarms. They don't change the status. `/v1/overview` has their texts.
         jobs_in_outage: {type: integer, description: 'How many jobs have failed and not worked since, if there are any.'}
+    Hearing:
+      type: string
+      enum: [told, knew, waiting, undelivered, silenced, not_told, unknown]
     Heatmap:
       type: object
       description: The number of fires per minute, beginning at `start`. Excluded fires are not counted.
@@ -7103,7 +7145,8 @@ components:
         state:
           type: string
           enum: [waiting, held, sent, failed]
-          description: '`held`: the channel is quiet, or has reached its limit. `failed`: it was given up.'
+          description: '`held`: the channel is quiet or has reached its limit, or the message collects jobs with a common cause. `failed`:
+            it was given up.'
         ended_at: {type: string, format: date-time, nullable: true, description: When it was sent or given up.}
         attempts: {type: integer}
         next_attempt_at: {type: string, format: date-time, nullable: true}
@@ -7133,7 +7176,7 @@ components:
     Outage:
       type: object
       description: A job that does not work.
-      required: [job, problem, since, count, node, detail, silence, flapping, urgent, blocks]
+      required: [job, problem, since, count, node, detail, blocked, silence, flapping, urgent, blocks]
       properties:
         job: {type: string}
         problem:
@@ -7143,6 +7186,7 @@ components:
         count: {type: integer, description: The number of runs that failed.}
         node: {type: string, description: 'The node that is away, if that is the reason.'}
         detail: {type: string}
+        blocked: {type: boolean, description: 'Whether it only waits for a broken job above it, and so has no run.'}
         silence:
           type: object
           description: The active silence that covers it for all channels, a taken one first.
@@ -7258,6 +7302,14 @@ components:
         reason: {type: string}
         by: {type: string}
         standby: {type: boolean, description: Present if it is paused because the cluster stands by for another one.}
+        urgent_jobs: {type: integer, description: 'When pausing: how many jobs are urgent, if any. They report skipped fires unless they
+            are silenced.'}
+        skipped_jobs: {type: integer, description: 'When a pause ends: how many jobs would have run during it, if any. Their fires are not
+            caught up.'}
+        skipped:
+          type: array
+          items: {$ref: '#/components/schemas/SkippedJob'}
+          description: 'Up to 1,000 of those: first the urgent ones, then those that have no further fire.'
     Peer:
       type: object
       description: A server that takes part in the election.
@@ -7330,7 +7382,7 @@ components:
         channel: {type: string, description: 'The name of a channel, or `owner`.'}
         type:
           type: string
-          enum: [mail, slack, teams, mattermost, discord, ntfy, pagerduty, opsgenie, alertmanager, webhook, apprise, notifier]
+          enum: [mail, slack, teams, mattermost, discord, ntfy, pagerduty, jsm, opsgenie, alertmanager, webhook, apprise, notifier]
         target: {type: string, description: Empty if your roles don't show the channel.}
         fault: {type: string, description: Why the channel can't be used; else empty.}
     Recipients:
@@ -7341,8 +7393,9 @@ components:
         description: {type: string, description: 'In words, such as `ops and the owner, when it fails and when it works again`.'}
         chosen_by:
           type: string
-          enum: [job, rule, default]
-          description: 'What chose the channels: the job''s `notify.to`, a rule of a channel, or `default`.'
+          enum: [job, rule, default, receives]
+          description: 'What chose the channels: the job''s `notify.to`, a rule of a channel, or `default`. With `receives`, it only has
+            those that receive all jobs of its level.'
         recipients:
           type: array
           items: {$ref: '#/components/schemas/Recipient'}
@@ -7558,6 +7611,15 @@ components:
         active_until: {type: string, format: date-time, nullable: true, description: 'Until when it applies without a break. Null if it
             is not active, or if only a success ends it.'}
         next_window_at: {type: string, format: date-time, nullable: true}
+    SkippedJob:
+      type: object
+      description: A job that would have run during a pause. `POST /v1/jobs/JOB/run` runs it now.
+      required: [job, due, urgent, last]
+      properties:
+        job: {type: string}
+        due: {type: string, format: date-time, description: The first fire that was skipped.}
+        urgent: {type: boolean, description: 'Whether it is urgent, or an urgent job runs after it.'}
+        last: {type: boolean, description: Whether its schedule has no further fire.}
     Source:
       type: object
       description: A server's job directory and its state.
@@ -7639,7 +7701,8 @@ components:
     Subject:
       type: object
       description: What a notification says about one job, or about an alarm.
-      required: [name, problem, since, ended_at, count, group, run_id, last_group, last_run_id, node, detail, cause, occasion, urgent, flapping]
+      required: [name, problem, since, ended_at, count, group, run_id, last_group, last_run_id, node, detail, cause, occasion, urgent, flapping,
+        instead_of, undelivered]
       properties:
         name: {type: string, description: 'A job, or an alarm if the problem is `fault`.'}
         problem:
@@ -7649,9 +7712,9 @@ components:
         ended_at: {type: string, format: date-time, nullable: true}
         count: {type: integer, description: The number of runs that failed.}
         group: {type: integer, format: int64, description: The run that failed first.}
-        run_id: {type: string, description: The same as text; empty for an alarm.}
+        run_id: {type: string, description: The same as text; empty for an alarm and for a blocked job.}
         last_group: {type: integer, format: int64, description: The run that failed last.}
-        last_run_id: {type: string, description: The same as text; empty for an alarm.}
+        last_run_id: {type: string, description: The same as text; empty for an alarm and for a blocked job.}
         node: {type: string, description: 'The node that is away, if that is the reason.'}
         detail: {type: string}
         cause: {type: string, description: 'What other jobs may fail for, too, such as `db9 can''t be reached`. Empty unless the caller
@@ -7662,6 +7725,9 @@ components:
           description: Why it is mentioned. `taken` and `closed` only go to services that keep incidents.
         urgent: {type: boolean}
         flapping: {type: boolean, description: 'Whether it is about a job that fails now and then, or has stopped that.'}
+        instead_of: {type: string, description: 'The channel that should have been told, or `owner`, if this default channel is told in
+            its place.'}
+        undelivered: {type: string, description: Why that channel was not told.}
     Tick:
       type: object
       description: An execution as a mark in a chart.
@@ -7765,6 +7831,14 @@ components:
         used_at: {type: string, format: date-time, nullable: true, description: 'The last use, shown within five minutes.'}
         used_from: {type: string, description: The address from which it was last used.}
         expired: {type: boolean}
+    ToldReceiver:
+      type: object
+      description: What one receiver has heard of a job's trouble, and why.
+      required: [channel, state, explanation]
+      properties:
+        channel: {type: string, description: A channel or `owner`. Empty if the explanation holds for everybody.}
+        state: {$ref: '#/components/schemas/Hearing'}
+        explanation: {type: string}
     Totals:
       type: object
       description: The number of executions with each result. `failed` includes those that timed out or were lost.

@@ -83,7 +83,6 @@ class ActivityRoutes:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._mirror = context.services.mirror
-        self._history = context.services.history
         self._jobs = context.services.catalog.jobs
 
     def routes(self) -> list[web.RouteDef]:
@@ -110,7 +109,7 @@ class ActivityRoutes:
         cursor = request.query.get("cursor", "")
         if cursor and not _CURSOR.fullmatch(cursor):
             raise invalid(("cursor", "must be the X-Next-Cursor of an answer, unchanged"))
-        ends = [end for end in (cursor, "" if until is None else _first_id(until + 1)) if end]
+        ends = [end for end in (cursor, "" if until is None else first_id(until + 1)) if end]
         name = request.query.get("name", "")
         return AuditQuery(
             by=request.query.get("by", ""),
@@ -119,7 +118,7 @@ class ActivityRoutes:
             names=frozenset({name, job_name(self._mirror, name)} if name else ()),
             origin=request.query.get("from", ""),
             allowed=switch(request, "allowed"),
-            since="" if since is None else _first_id(since),
+            since="" if since is None else first_id(since),
             before=min(ends, default=""),
         )
 
@@ -128,7 +127,7 @@ class ActivityRoutes:
         size = limit + 1 if visibility.unlimited else max(limit + 1, MAX_LIMIT)
         page: list[Found] = []
         for _ in range(_PARTS):
-            part = await self._newest(query, size)
+            part = await newest_acts(self._context, query, size)
             page += [(id, act) for id, act in part if sees_act(visibility, act)]
             if len(page) > limit:
                 return page[:limit], page[limit - 1][0]
@@ -137,12 +136,14 @@ class ActivityRoutes:
             query = msgspec.structs.replace(query, before=part[-1][0])
         return page, query.before
 
-    async def _newest(self, query: AuditQuery, limit: int) -> list[Found]:
-        # The store is read first, so that an act which moves to the history meanwhile is found in one of them.
-        entries = {id: stored.value for id, stored in self._mirror.activity.items() if query.matches(id, stored.value)}
-        if (archive := self._history.acts) is not None:
-            entries = {**dict(await archive.newest(query, limit)), **entries}
-        return [(id, entries[id]) for id in sorted(entries, reverse=True)[:limit]]
+
+async def newest_acts(context: Context, query: AuditQuery, limit: int) -> list[Found]:
+    services = context.services
+    # The store is read first, so that an act which moves to the history meanwhile is found in one of them.
+    entries = {id: stored.value for id, stored in services.mirror.activity.items() if query.matches(id, stored.value)}
+    if (archive := services.history.acts) is not None:
+        entries = {**dict(await archive.newest(query, limit)), **entries}
+    return [(id, entries[id]) for id in sorted(entries, reverse=True)[:limit]]
 
 
 def sees_act(visibility: Visibility, act: AuditEntry) -> bool:
@@ -155,7 +156,7 @@ def sees_values(visibility: Visibility, act: AuditEntry) -> bool:
     return act.kind not in _READERS or visibility.access.allows(_READERS[act.kind], act.name)
 
 
-def _first_id(at: int) -> str:
+def first_id(at: int) -> str:
     """Return what sorts before the ids of all acts at this time (ns) and later."""
     return f"{min(max(at, 0), 10**20 - 1):020d}"
 

@@ -12,6 +12,7 @@ from dkronpy.api.access import needs
 from dkronpy.api.answers import answer, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.explain_records import Moment, Moments, by_run, due_time
+from dkronpy.api.explain_troubles import ToldShape, Troubles
 from dkronpy.api.explain_words import Told, Verdict, no_fire, no_job, of_run, paused, person, standing, tags_of
 from dkronpy.api.graph import counting
 from dkronpy.api.placement import candidates_of
@@ -84,6 +85,8 @@ class ExplanationShape(msgspec.Struct, frozen=True):
     """The fires and runs before that time, newest first."""
     after: list[NearbyFireShape]
     """The fires and runs after that time, oldest first."""
+    told: ToldShape | None
+    """Who heard of the trouble at that time, or without `at` of the job's newest; null if none is on record."""
 
 
 class ExplainRoutes:
@@ -102,9 +105,10 @@ class ExplainRoutes:
         next fire."""
         stored = self._context.job(request.match_info["job"])
         now = self._services.now()
-        at = time(request, "at", None)
+        run = integer(request, "run", 0, least=1, most=2**63 - 1)
+        at = given = time(request, "at", None)
         if at is None:
-            at = self._context.job_json.next(stored) or now
+            at = run or self._context.job_json.next(stored) or now
         around = integer(request, "around", 0, most=MAX_AROUND)
         show = clock_in(_timezone(request) or stored.value.timezone, now)
         name = stored.value.name
@@ -124,6 +128,11 @@ class ExplainRoutes:
             told = told._replace(more=f"{told.more} In addition, {asked}.".strip())
         words = " ".join(filter(None, (f"{show(due or moment.start)}: {told.words}.", told.more)))
         job, edit = moment.job, moment.edit
+        troubles = Troubles(self._context, visibility, stored.value)
+        if run or (given is not None and moment.executions):
+            trouble = await troubles.of_run(run or moment.run[0].group)
+        else:
+            trouble = await troubles.newest(now) if given is None else troubles.blocked(moment.end - 1)
         shapes = [execution_shape(execution, None, with_output=False) for execution in moment.executions]
         return answer(
             request,
@@ -145,6 +154,7 @@ class ExplainRoutes:
                 state=_state(moment.run) if moment.executions else None,
                 before=await self._before(name, moment, around, now, show) if around else [],
                 after=await self._after(stored.value, moment, around, now, show) if around else [],
+                told=None if trouble is None else await troubles.told(trouble, edits, now, show),
             ),
         )
 

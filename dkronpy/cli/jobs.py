@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from dkronpy.cli.context import Context
     from dkronpy.cli.parser import Subcommands
-    from dkronpy.client import Job, NearbyFire
+    from dkronpy.client import Explanation, Job, NearbyFire
 
 _VERDICTS = {
     **dict.fromkeys(("ran", "will_run"), "green"),
@@ -103,7 +103,7 @@ def add_commands(commands: Subcommands) -> None:
         group,
         "explain",
         explain_job,
-        "explain why a job ran, did not run, ran late or will run at a time",
+        "explain why a job ran, did not run, ran late or will run, and who was told",
         examples=[
             "dkron job explain backup",
             "dkron job explain backup --at 2026-11-20T02:30",
@@ -114,7 +114,8 @@ def add_commands(commands: Subcommands) -> None:
         "--at",
         type=when,
         metavar="TIME",
-        help="RFC 3339, local time, 2h for two hours ago, +2h for in two hours (default: the next fire)",
+        help="RFC 3339, local time, 2h for two hours ago, +2h for in two hours "
+        "(default: the next fire, and who was told of the newest failure)",
     )
 
 
@@ -221,6 +222,14 @@ def _nearby(fires: Iterable[NearbyFire]) -> str:
     return "\n".join(f"{show_time(fire['at'])}  {fire['explanation']}" for fire in fires)
 
 
+def _told(answer: Explanation) -> Iterable[Field]:
+    if told := answer.get("told"):  # servers up to 0.3.0 don't say
+        yield Field("Who was told", told["about"])
+        for one in told["receivers"]:
+            label = one["channel"] or ("not known" if one["state"] == "unknown" else "nobody")
+            yield Field(f"  {label}", one["explanation"], "red" if one["state"] == "undelivered" else "")
+
+
 def explain_job(context: Context, arguments: Namespace) -> Exit:
     answer = context.client.explain(arguments.name, arguments.at, minute=True, around=_AROUND)
     definition = answer["definition"] or {}
@@ -234,6 +243,7 @@ def explain_job(context: Context, arguments: Namespace) -> Exit:
             Field("At", show_time(answer["at"])),
             Field("Verdict", verdict, _VERDICTS.get(answer["verdict"], "")),
             Field("Because", answer["explanation"]),
+            *_told(answer),
             Field("Before", _nearby(answer.get("before", ()))),  # servers of version 0.1 don't say
             Field("After", _nearby(answer.get("after", ()))),
             Field("Due", show_time(answer["fire_time"])),

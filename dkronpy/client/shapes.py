@@ -150,8 +150,8 @@ class ChangedChannel(TypedDict):
 
     name: str
     type: str
-    """Values: `mail`, `slack`, `teams`, `mattermost`, `discord`, `ntfy`, `pagerduty`, `opsgenie`, `alertmanager`,
-    `webhook`, `apprise`, `notifier`."""
+    """Values: `mail`, `slack`, `teams`, `mattermost`, `discord`, `ntfy`, `pagerduty`, `jsm`, `opsgenie`,
+    `alertmanager`, `webhook`, `apprise`, `notifier`."""
     target: str
     """The receivers, the service or its host, the notifier, or the scheme of Apprise's URL."""
     description: str
@@ -168,6 +168,9 @@ class ChangedChannel(TypedDict):
     ntfy: dict[str, Any] | None
     pagerduty: dict[str, str] | None
     opsgenie: dict[str, str] | None
+    receives: str | None
+    """Values: `urgent`, `all`."""
+    jsm: dict[str, str] | None
     secrets: list[str]
     """The secret fields that are set."""
     fault: str
@@ -185,8 +188,8 @@ class Channel(TypedDict):
 
     name: str
     type: str
-    """Values: `mail`, `slack`, `teams`, `mattermost`, `discord`, `ntfy`, `pagerduty`, `opsgenie`, `alertmanager`,
-    `webhook`, `apprise`, `notifier`."""
+    """Values: `mail`, `slack`, `teams`, `mattermost`, `discord`, `ntfy`, `pagerduty`, `jsm`, `opsgenie`,
+    `alertmanager`, `webhook`, `apprise`, `notifier`."""
     target: str
     """The receivers, the service or its host, the notifier, or the scheme of Apprise's URL."""
     description: str
@@ -203,6 +206,9 @@ class Channel(TypedDict):
     ntfy: dict[str, Any] | None
     pagerduty: dict[str, str] | None
     opsgenie: dict[str, str] | None
+    receives: str | None
+    """Values: `urgent`, `all`."""
+    jsm: dict[str, str] | None
     secrets: list[str]
     """The secret fields that are set."""
     fault: str
@@ -607,6 +613,8 @@ class Explanation(TypedDict):
     """The fires and runs before that time, newest first."""
     after: list[NearbyFire]
     """The fires and runs after that time, oldest first."""
+    told: dict[str, Any] | None
+    """Who heard of the trouble at that time, or without `at` of the job's newest; null if none is on record."""
 
 
 class Fire(TypedDict):
@@ -911,8 +919,8 @@ class Notification(TypedDict):
     """The receiver, if the channel is `owner`."""
     made_at: str
     state: str
-    """`held`: the channel is quiet, or has reached its limit. `failed`: it was given up. Values: `waiting`, `held`,
-    `sent`, `failed`."""
+    """`held`: the channel is quiet or has reached its limit, or the message collects jobs with a common cause.
+    `failed`: it was given up. Values: `waiting`, `held`, `sent`, `failed`."""
     ended_at: str | None
     """When it was sent or given up."""
     attempts: int
@@ -958,6 +966,12 @@ class Pause(TypedDict):
     by: NotRequired[str]
     standby: NotRequired[bool]
     """Present if it is paused because the cluster stands by for another one."""
+    urgent_jobs: NotRequired[int]
+    """When pausing: how many jobs are urgent, if any. They report skipped fires unless they are silenced."""
+    skipped_jobs: NotRequired[int]
+    """When a pause ends: how many jobs would have run during it, if any. Their fires are not caught up."""
+    skipped: NotRequired[list[dict[str, Any]]]
+    """Up to 1,000 of those: first the urgent ones, then those that have no further fire."""
 
 
 class Peer(TypedDict):
@@ -977,8 +991,8 @@ class Recipient(TypedDict):
     channel: str
     """The name of a channel, or `owner`."""
     type: str
-    """Values: `mail`, `slack`, `teams`, `mattermost`, `discord`, `ntfy`, `pagerduty`, `opsgenie`, `alertmanager`,
-    `webhook`, `apprise`, `notifier`."""
+    """Values: `mail`, `slack`, `teams`, `mattermost`, `discord`, `ntfy`, `pagerduty`, `jsm`, `opsgenie`,
+    `alertmanager`, `webhook`, `apprise`, `notifier`."""
     target: str
     """Empty if your roles don't show the channel."""
     fault: str
@@ -991,8 +1005,8 @@ class Recipients(TypedDict):
     description: str
     """In words, such as `ops and the owner, when it fails and when it works again`."""
     chosen_by: str
-    """What chose the channels: the job's `notify.to`, a rule of a channel, or `default`. Values: `job`, `rule`,
-    `default`."""
+    """What chose the channels: the job's `notify.to`, a rule of a channel, or `default`. With `receives`, it only has
+    those that receive all jobs of its level. Values: `job`, `rule`, `default`, `receives`."""
     recipients: list[Recipient]
     reports: list[str]
     """What the servers' settings send after every run."""
@@ -1177,11 +1191,11 @@ class Subject(TypedDict):
     group: int
     """The run that failed first."""
     run_id: str
-    """The same as text; empty for an alarm."""
+    """The same as text; empty for an alarm and for a blocked job."""
     last_group: int
     """The run that failed last."""
     last_run_id: str
-    """The same as text; empty for an alarm."""
+    """The same as text; empty for an alarm and for a blocked job."""
     node: str
     """The node that is away, if that is the reason."""
     detail: str
@@ -1194,6 +1208,10 @@ class Subject(TypedDict):
     urgent: bool
     flapping: bool
     """Whether it is about a job that fails now and then, or has stopped that."""
+    instead_of: str
+    """The channel that should have been told, or `owner`, if this default channel is told in its place."""
+    undelivered: str
+    """Why that channel was not told."""
 
 
 class TimelinePage(_TimelinePageKeywords):
@@ -1243,6 +1261,15 @@ class Token(TypedDict):
     """The tokens that were made under its name, and still work."""
     ping_jobs: NotRequired[list[str]]
     """The jobs whose ping URLs it could read. These still work."""
+
+
+class ToldReceiver(TypedDict):
+    """What one receiver has heard of a job's trouble, and why."""
+
+    channel: str
+    """A channel or `owner`. Empty if the explanation holds for everybody."""
+    state: str
+    explanation: str
 
 
 class Trigger(TypedDict):

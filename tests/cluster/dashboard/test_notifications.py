@@ -148,6 +148,6 @@ def test_a_job_that_runs_elsewhere(dashboard: Dashboard) -> None:
     with urllib.request.urlopen(f"{address}/3", timeout=30) as answer:
         assert answer.read() == b"OK"
     browser.shows("Failed", "exit code 3")
-    browser.click(".list .what a")
+    browser.click(".list.runs .what a")
     browser.shows("Details")
     assert "Run again" not in browser.text()

@@ -136,7 +136,7 @@ def test_jobs_and_runs_update_live(dashboard: Dashboard) -> None:
     browser.shows("Runs")
     browser.click("td a.name", "live")
     browser.shows("Next fires", "Last runs", "Running")
-    browser.click(".list .what a")
+    browser.click(".list.runs .what a")
     browser.shows("Output", "seen", "Details", "manually")
     assert browser.script("return location.href").endswith(f"#/jobs/live/executions/{execution}")
     dashboard.server.call("POST", f"/v1/jobs/live/executions/{execution}/kill")

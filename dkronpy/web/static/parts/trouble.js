@@ -7,12 +7,13 @@ import { href } from '../core/router.js';
 import { show } from '../core/time.js';
 import { SilenceRow, TakeOrSilence } from './silences.js';
 import { BLOCKED, problemOf, ProblemState, Shown } from './state.js';
+import { whyAddress } from './why.js';
 
 /** Whether a job is broken or flaps, so that somebody can take that. */
 export const isTroubled = (job) => job.flapping || job.outage !== null;
 
 /** Failing since Sat 19 Dec, 02:30 */
-export const troubleLine = ({ problem, since }, zone) => `${problemOf(problem).word} since ${show(since, 'short', zone)}`;
+export const troubleLine = ({ problem, blocked, since }, zone) => `${problemOf(problem, blocked).word} since ${show(since, 'short', zone)}`;
 
 export function Flaps() {
   return html`<span class="pill warn" title="It fails again and again, and works in between">flaps</span>`;
@@ -33,7 +34,7 @@ export function TroubleCard({ job }) {
   const silences = new Map([listed?.silence, ...data ?? []].filter((one) => one?.active).map((one) => [one.id, one])); // that of the outage may name only its node
   const rows = [
     isTroubled(job) && html`<${Trouble} key="own" job=${job} />`,
-    job.blocked_by.length > 0 && html`<li key="blocked"><${Shown} ...${BLOCKED} /><span class="what"><${WaitsFor} jobs=${job.blocked_by} /></span></li>`,
+    job.blocked_by.length > 0 && !job.outage?.blocked && html`<li key="blocked"><${Shown} ...${BLOCKED} /><span class="what"><${WaitsFor} jobs=${job.blocked_by} /></span></li>`,
     ...[...silences.values()].map((silence) => html`<${SilenceRow} key=${silence.id} silence=${silence} trouble=${trouble} />`),
   ].filter(Boolean);
   return rows.length > 0 && html`<section class="card flush trouble" aria-label="Trouble and silences"><ul class="list troubles">${rows}</ul></section>`;
@@ -42,8 +43,10 @@ export function TroubleCard({ job }) {
 function Trouble({ job }) {
   const { outage } = job;
   return html`<li class=${job.silenced ? 'calm' : ''}>
-    ${outage ? html`<${ProblemState} problem=${outage.problem} />` : html`<${Shown} word="Flaps" tone="warn" icon="overview" />`}
-    <span class="what">${outage ? html`since ${show(outage.since, 'short', job.timezone)} ${job.flapping && html`<${Flaps} />`}` : 'works now, but fails again and again'}</span>
+    ${outage ? html`<${ProblemState} problem=${outage.problem} blocked=${outage.blocked} />` : html`<${Shown} word="Flaps" tone="warn" icon="overview" />`}
+    <span class="what">${outage ? html`since ${show(outage.since, 'short', job.timezone)} ${job.flapping && html`<${Flaps} />`}` : 'works now, but fails again and again'}
+      ${outage?.blocked && job.blocked_by.length > 0 && html`<span class="muted"> · </span><${WaitsFor} jobs=${job.blocked_by} />`}
+      <span class="muted"> · </span><a class="small nowrap" href=${whyAddress(job.name)}>Who was told?</a></span>
     <span class="buttons"><${TakeOrSilence} job=${job.name} taken=${job.taken_by} silenced=${job.silenced} /></span>
   </li>`;
 }

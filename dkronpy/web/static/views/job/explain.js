@@ -1,4 +1,4 @@
-// Says why a job ran, did not run, ran late or will run at a time, and offers the fires around it.
+// Says why a job ran, did not run, ran late or will run at a time and who was told, and offers the fires around it.
 import { html, useState } from '../../lib.js';
 import { get, jobPath } from '../../core/api.js';
 import { useLoad } from '../../core/load.js';
@@ -9,6 +9,7 @@ import { momentOf, wallClock } from '../../core/wall-clock.js';
 import { Card, Failure } from '../../parts/page.js';
 import { RunList } from '../../parts/runs.js';
 import { State } from '../../parts/state.js';
+import { WhoWasTold } from '../../parts/who-was-told.js';
 import { whyAddress } from '../../parts/why.js';
 
 const AROUND = 8;
@@ -71,6 +72,7 @@ function Answer({ answer, job }) {
       <p class="because"><${Result} of=${answer} /> ${answer.explanation}</p>
       ${since && html`<p class="muted small">By the job’s definition of <a href=${href(['jobs', job.name], { tab: 'changes' })}>${since}</a>.</p>`}
     <//>
+    ${answer.told && html`<${WhoWasTold} told=${answer.told} aside=${answer.told.about} />`}
     ${ran.length > 0 && html`<${Card} title="Runs" flush><${RunList} runs=${ran} withJob=${false} /><//>`}`;
 }
 

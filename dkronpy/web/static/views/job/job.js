@@ -35,7 +35,7 @@ const TABS = [
   { name: 'definition', title: 'Definition', view: JobDefinition },
 ];
 
-const HEARD = ['job', 'execution', 'trigger', 'backfill', 'channel'];
+const HEARD = ['job', 'execution', 'trigger', 'backfill', 'channel', 'notification', 'silence'];
 
 export function Job({ name }) {
   const { data: job, error, reload, change } = useLoad((signal) => get(jobPath(name), {}, { signal }), [name]);
@@ -45,7 +45,7 @@ export function Job({ name }) {
     reload();
     setBeat((old) => old + 1);
   }, 1000);
-  useEvents([...HEARD, 'silence'], [name], (kind, event) => {
+  useEvents(HEARD, [name], (kind, event) => {
     if (kind === 'job' && event.job) change(() => event.job);
     if (kind === 'silence') reload(); // its buttons change at once
     if (kind === 'ready' || HEARD.includes(kind)) soon();

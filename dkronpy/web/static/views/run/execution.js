@@ -26,13 +26,14 @@ export function Execution({ job: name, run: runId, id }) {
   const { data, error, reload, change } = useLoad((signal) => get(jobPath(name, 'runs', runId), { output_size_limit: 0, last_line: true }, { signal }), [name, runId]);
   const current = useLoad((signal) => get(jobPath(name), {}, { signal }), [name]);
   const allows = useAccess(name);
-  const [beat, setBeat] = useState(0); // counts events of notifications
+  const [beat, setBeat] = useState(0); // counts events that may change who is told
+  const askAgain = useThrottled(() => setBeat((old) => old + 1), EVERY);
   const update = (record) => change((old) => ({ ...old, executions: updated(old.executions, record) }));
   const soon = useThrottled(reload, EVERY); // events lack the last line of the output
   useEvents(['execution', 'notification', 'job', 'silence'], [name], (kind, event) => {
     if (['ready', 'job', 'silence'].includes(kind)) current.refresh();
     if (kind === 'ready') reload();
-    if (kind === 'ready' || kind === 'notification') setBeat((old) => old + 1);
+    if (kind !== 'execution') askAgain();
     if (kind === 'execution' && event.run_id === runId) {
       update(event);
       if (!isOpen(event.state)) soon();
@@ -68,7 +69,7 @@ export function Execution({ job: name, run: runId, id }) {
         ${parts.length > 1 && html`<${Card} title="Attempts and nodes of this run" flush aside=${data.executions.length > SHOWN && `${SHOWN} of ${data.executions.length}`}>
           <${RunList} runs=${parts} current=${run.id} label=${(one) => (one.attempt ? `Attempt ${one.attempt}` : 'Not started')} /><//>`}
         <${ExecutionDetails} run=${run} job=${job} changes=${changes.data} zone=${zone} />
-        ${job && html`<${RunNotifications} job=${job} run=${run} beat=${beat} mayEdit=${allows('edit')} />`}
+        ${job && html`<${RunNotifications} job=${job} run=${run} beat=${beat} />`}
       </div>
     </div>`;
 }
