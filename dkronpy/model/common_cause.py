@@ -1,6 +1,7 @@
-"""Finds what a failure may share with those of other jobs: a host that can't be reached, or a full disk.
+"""Finds the line of an output that says why a run failed, and what the failure may share with those of other jobs: a
+host that can't be reached, or a full disk.
 
-Failures with the same cause get one message, so a wrong cause would hide a real failure. Only the last thing that a
+Failures with the same cause are collected, so a wrong cause would delay a real failure. Only the last thing that a
 program says counts, and only in wordings that leave no doubt.
 
 The patterns are texts, which `re` compiles at the first failure: the runner must start quickly. Each repetition in them
@@ -9,6 +10,8 @@ is bounded or can't overlap another, so the time is linear."""
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
+from itertools import islice
 from typing import Final
 
 EXAMINED: Final = 8 << 10
@@ -21,7 +24,7 @@ def common_cause(output: bytes, node: str, *, remote: bool = False) -> str:
 
     `node` is where the job ran; "" if that is unknown. With `remote`, an executor may have passed on the output of
     another machine, whose disks and ports are not the node's."""
-    line = _last_statement(output)
+    line = next(_statements(output), "")
     if re.search(_DOUBT, line):
         return ""
     if "no space left on device" in line.lower():
@@ -57,15 +60,32 @@ _DOUBT: Final = (
     r"(?i)\b(?:warn(?:ing)?|retrying|will retry|ignor(?:ed|ing)|skipp(?:ed|ing)|fall(?:ing)? ?back)[\s:,.\]]"
 )
 """Signs that the program went on."""
+_ERROR: Final = (
+    r"(?i)(?:error|exception)[\s:\]\"]|\b(?:fatal|panic|denied|refused|cannot|can't|could not|unable to|no such"
+    r"|no space|not found|timed out|failed to)\b|\bfailed: "
+)
+"""Signs of a line that gives a reason, unlike a script's closing `backup failed`."""
+_PREFIX: Final = r"^\s*(?:dkron: |\[?\d{4}[-/]\d\d[-/]\d\d[T ][\d:.,]{5,20}(?:Z| UTC| ?[+-]\d\d:?\d\d)?\]?[\s:-]+)"
+"""What a subject has no room for."""
+_CANDIDATES: Final = 5
 
 
-def _last_statement(output: bytes) -> str:
-    """Return the last line that says something of its own, and a line break."""
+def error_line(output: bytes) -> str:
+    """Return the line that says best why a program has failed: of its last few, the last that sounds like an error, or
+    else the very last. Empty if it wrote no words."""
+    bare = (re.sub(_PREFIX, "", line) for line in _statements(output))
+    lines = [*islice((line for line in bare if any(map(str.isalpha, line))), _CANDIDATES)]
+    errors = [line for line in lines if re.search(_ERROR, line) and not re.search(_DOUBT, line)]
+    return (errors or lines or [""])[0].strip()
+
+
+def _statements(output: bytes) -> Iterator[str]:
+    """Return the lines that say something of their own, the last one first, each with a line break."""
     text = output[-EXAMINED:].decode(errors="replace")
     lines = re.sub(_CONTINUED, " ", re.sub(_COLOR, "", text)).splitlines()
     if len(output) >= EXAMINED:
         del lines[:1]  # it may lack its beginning
-    return next((f"{line}\n" for line in map(str.rstrip, reversed(lines)) if not re.match(_AFTERMATH, line)), "")
+    return (f"{line}\n" for line in map(str.rstrip, reversed(lines)) if not re.match(_AFTERMATH, line))
 
 
 # ---- A full disk.

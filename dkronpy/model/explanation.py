@@ -14,6 +14,8 @@ VERBS: Final = {
     State.LOST: "was lost",
 }
 """What happened to an execution that ran but did not succeed."""
+REPLACED: Final = "a newer run replaced it"
+"""The `error` of an execution that the leader has killed for a newer run."""
 NO_NODE: Final = "no live node"
 _REASONS: Final[dict[str, str]] = {
     Reason.OVERLAP: "{earlier} was still running, and the job does not allow overlap",

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 from urllib.parse import quote
 
@@ -14,7 +14,7 @@ from dkronpy.model.notification import Flapping, Problem, Trend
 from dkronpy.model.units import DAY, SECOND, parse_duration
 from dkronpy.notify.facts import Facts, JobFacts, Presence
 from dkronpy.notify.message import MAX_LINE, Clock, Link, Section, clock, counted, plain, sentence, span
-from dkronpy.notify.one_job import Standing, describe, headline, remark
+from dkronpy.notify.one_job import Standing, describe, failure, headline, remark
 from dkronpy.planning.missing_nodes import listed
 
 Row = tuple[str, str]
@@ -37,7 +37,8 @@ def details(facts: Facts, job: JobFacts, title: str = "") -> Iterator[Section]:
     )
     if not facts.public_url and job.job is not None and not subject.ended and subject.trend is None:
         run = (("To run it now", f"dkron job run {subject.name}"),) if _may_run(job, first) else ()
-        yield Section(facts=(*run, *(commands(subject.name) if job.may_be_taken else ())))
+        above = (("To see why", f"dkron job explain {_obstacle(job)}"),) if _obstacle(job) else ()
+        yield Section(facts=(*above, *run, *(commands(subject.name) if job.may_be_taken else ())))
 
 
 # ---- What happened.
@@ -93,15 +94,16 @@ def _flapping(facts: Facts, job: JobFacts, flapping: Flapping, show: Clock) -> I
 def _outage(facts: Facts, job: JobFacts, show: Clock) -> Iterator[Row]:
     """Say from when until when the job did not work."""
     subject, outage = job.subject, job.subject.outage
-    failed, since = outage.problem is Problem.FAILED, f"{show(outage.since)} ({counted(outage.count, 'run')})"
+    failed = outage.problem is Problem.FAILED
+    since = show(outage.since) + ("" if outage.blocked_by else f" ({counted(outage.count, 'run')})")
     if not outage.ended:
-        if outage.count > 1:
+        if outage.count > 1 or outage.blocked_by:
             yield "Failing since" if failed else "Since", since
         if job.success is not None:
             same = ", with the same definition" if job.changes == () else ""
             yield "Last worked", show(job.success.finished) + same
         return
-    works = not job.relapsed and headline(facts, job).standing is not Standing.CLOSED
+    works = not job.relapsed and headline(facts, job).standing not in (Standing.CLOSED, Standing.UNBLOCKED)
     if subject.flapping is None:
         yield "Failed from" if failed else "From", since
         yield "Working since" if works else "Until", f"{show(outage.ended)}, {span(outage.ended - outage.since)} later"
@@ -123,8 +125,10 @@ def _run(job: JobFacts, first: Execution, show: Clock) -> Iterator[Row]:
     yield "Due" if first.trigger in OF_FIRES else "Triggered", show(first.fire or first.group) + by + delay
     if first.started and first.finished and first.state is not State.LOST:
         yield "Ran for", span(first.finished - first.started)
-    if first.attempt > 1:
-        yield "Attempts", str(first.attempt)
+    if job.error_line and first.exit_code is not None:  # otherwise the subject has it
+        yield "Result", failure(first)
+    if first.attempt > 1 or job.retry_cancelled:
+        yield "Attempts", f"{first.attempt}{'; the next one was cancelled' if job.retry_cancelled else ''}"
 
 
 def _changes(job: JobFacts, first: Execution | None, show: Clock) -> Iterator[str]:
@@ -160,8 +164,7 @@ def _advice(facts: Facts, job: JobFacts, first: Execution | None, show: Clock) -
     elif standing is Standing.RELAPSED:
         yield "Its newest run shows what is wrong now."
     elif standing.good:
-        yield NOTHING_TO_DO
-        yield NOT_REPEATED if has_gaps(job) else ""
+        yield recovery_advice(facts, [job])
     elif job.job is None:
         yield "The job has been deleted since."
     elif subject.trend is not None:
@@ -175,9 +178,10 @@ def _advice(facts: Facts, job: JobFacts, first: Execution | None, show: Clock) -
             yield f"Its next run is due on {show(job.next)}."
 
 
-def has_gaps(job: JobFacts) -> bool:
-    """Return whether the work of some runs may be missing."""
-    return job.subject.outage.problem in (Problem.FAILED, Problem.MISSED)
+def recovery_advice(facts: Facts, jobs: Iterable[JobFacts]) -> str:
+    """Say what is left to do about jobs that work again."""
+    gaps = any(job.subject.outage.problem in (Problem.FAILED, Problem.MISSED) for job in jobs)
+    return " ".join(advice for advice, holds in ((NOTHING_TO_DO, facts.reassures), (NOT_REPEATED, gaps)) if holds)
 
 
 def waiting(job: JobFacts) -> str:
@@ -194,6 +198,14 @@ def _remedy(facts: Facts, job: JobFacts, first: Execution | None) -> Iterator[st
             yield "Check whether it did its work."
         case _ if outage.ended:  # it flaps
             yield "It works at the moment. Look for what the bad runs have in common."
+        case Standing.BLOCKED if outage.problem is Problem.LATE:
+            yield f"Check why {outage.blocked_by} takes so long: this job runs after it."
+        case Standing.BLOCKED:
+            yield f"Fix {outage.blocked_by} and run it again: this job runs after it."
+        case Standing.REPLACED:
+            yield "Check whether it hangs. If it needs that long, run it less often, or change its concurrency."
+        case Standing.MISSED if first is not None and first.reason == Reason.PAUSED:
+            yield "The end of the pause does not bring this run back: if its work is needed, run the job."
         case Standing.RUNNING:
             yield "Check whether it still makes progress, and kill it if it hangs."
             yield "If it needs that long, raise expected in its definition."
@@ -267,6 +279,8 @@ def _links(facts: Facts, job: JobFacts, first: Execution | None) -> Iterator[Lin
     page = job_url(facts, job)
     ran = first is not None and first.state.ran and not first.waits and not job.relapsed
     yield Link("Details", f"{page}/executions/{quote(first.id)}" if first is not None and ran else page)
+    if above := _obstacle(job):
+        yield Link(f"Open {above}", _page(facts, above))
     if job.take_url:
         yield Link("Take it", job.take_url)
     if _may_run(job, first):
@@ -280,14 +294,23 @@ def commands(name: str) -> tuple[Row, ...]:
     return ("To take it", f"dkron job ack {name}"), ("To silence it", f"dkron job silence {name} --for {_SILENCE_FOR}")
 
 
+def _obstacle(job: JobFacts) -> str:
+    """Return the job that still blocks this one, if there is one."""
+    return "" if job.subject.outage.ended else job.subject.outage.blocked_by
+
+
 def _may_run(job: JobFacts, first: Execution | None) -> bool:
-    """Whether running the job now can help: not if it runs elsewhere, or if an earlier run is in its way."""
-    if job.job is None or job.job.external or job.subject.trend is not None:
+    """Whether running the job now can help: not if it runs elsewhere, or if another run or job is in its way."""
+    if job.job is None or job.job.external or job.subject.trend is not None or _obstacle(job):
         return False
-    return first is None or (first.state.final and first.reason != Reason.OVERLAP)
+    return first is None or (first.state.final and first.reason not in (Reason.OVERLAP, Reason.QUEUE_FULL))
 
 
 def job_url(facts: Facts, job: JobFacts | None) -> str:
     """Return the address of a job in the dashboard, or that of the overview; empty without `public-url`."""
-    page = "" if job is None or job.job is None else f"jobs/{quote(job.subject.name)}"
+    return _page(facts, "" if job is None or job.job is None else job.subject.name)
+
+
+def _page(facts: Facts, job: str) -> str:
+    page = job and f"jobs/{quote(job)}"
     return f"{facts.public_url}/ui/#/{page}" if facts.public_url else ""

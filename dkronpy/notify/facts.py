@@ -65,6 +65,10 @@ class JobFacts(msgspec.Struct, frozen=True):
     """Who has taken the failure; None if nobody has."""
     take_url: str = ""
     """A signed link that takes the failure."""
+    error_line: str = ""
+    """The line of the first failed execution's output that says why it failed."""
+    retry_cancelled: bool = False
+    """Whether `run` has an attempt in place of its retry, which never started or was replaced by a newer run."""
 
     @property
     def failed(self) -> tuple[Execution, ...]:
@@ -104,6 +108,19 @@ class Facts(msgspec.Struct, frozen=True):
     def alone(self) -> JobFacts | None:
         """The only subject; None if there are several."""
         return self.jobs[0] if len(self.jobs) == 1 and not self.notification.more else None
+
+    @property
+    def reassures(self) -> bool:
+        """Whether the message only says that trouble is over, and has no failure that is new to the receiver."""
+        return not self.notification.more and all(map(self._is_settled, self.jobs))
+
+    def _is_settled(self, job: JobFacts) -> bool:
+        subject = job.subject
+        if not subject.ended or job.relapsed or subject.instead_of or subject.occasion is Occasion.CLOSED:
+            return False
+        if not subject.outage.of_job:
+            return job.presence is not Presence.AWAY
+        return self.is_known(job) or subject.flapping is not None
 
     def occasion(self, job: JobFacts) -> Occasion:
         """Return why the message mentions a subject. Releases up to 0.2.0 only mark a whole notification."""

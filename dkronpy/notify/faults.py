@@ -19,6 +19,7 @@ _REPAIRED: Final = {
     "clock": "The clock of {of} is right again",
     "configuration": "The configuration of {of} is valid again",
     "disk": "The disk of {of} has room again",
+    "dkron": "No node runs Dkron any more",
     "etcd": "{of} has no problem with the embedded store any more",
     "fires": "The leader starts all jobs again",
     "history": "The run history can be written again",
@@ -39,6 +40,7 @@ _REPAIRED: Final = {
     "store": "All members of the store work again",
     "switch": "No job is stuck between two schedulers any more",
     "trigger-files": "{of} handles trigger files again",
+    "twice": "No job is seen to run twice any more",
     "unreachable": "{of} can be reached again",
     "untagged": "It is settled where jobs without tags run",
     "zone": "{of} has the cluster's time zone",
@@ -95,7 +97,7 @@ def fault_details(facts: Facts, fault: JobFacts, title: str = "") -> Section:
             ("From", show(outage.since)),
             ("To", f"{show(outage.ended)}, {span(outage.ended - outage.since)} later"),
         )
-        return Section(title, NOTHING_TO_DO if is_well(fault) and _is_repaired(fault) else "", rows)
+        return Section(title, NOTHING_TO_DO if facts.reassures and _is_repaired(fault) else "", rows)
     since = f"{show(outage.since)}, {span(facts.now - outage.since)} ago"
     if _is_back(fault):
         return Section(title, "The alarm ends if the node stays.", (("Went away", since),))

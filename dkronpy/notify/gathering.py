@@ -14,12 +14,15 @@ from dkronpy.catalog.chains import blockers, descendants
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.silences import ActiveSilences
 from dkronpy.history.contract import History, HistoryError, Query
+from dkronpy.model.common_cause import EXAMINED, error_line
 from dkronpy.model.execution import Execution, State, parse_execution_id
+from dkronpy.model.explanation import REPLACED
 from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.member import Member
 from dkronpy.model.notification import Notification, Occasion, Outage, Problem, Subject
 from dkronpy.notify.facts import Facts, JobChange, JobFacts, Presence, Success
-from dkronpy.notify.message import last_lines
+from dkronpy.notify.message import last_lines, one_line
+from dkronpy.notify.one_job import ending_signal
 from dkronpy.planning.exclusions import Exclusions
 from dkronpy.planning.fires import readable_schedule
 from dkronpy.planning.run import Run
@@ -106,8 +109,6 @@ DETAILED: Final = 3
 """How many jobs a message describes in full."""
 PATIENCE: Final = 10.0
 """Seconds to wait for the history, and for the store. Then the message is written without them."""
-_TAIL: Final = 8192
-"""Bytes of output to read."""
 _READS: Final = 20
 """How often to read an output whose end is missing."""
 _NEVER_RAN: Final = frozenset({State.SKIPPED, State.MISSED})
@@ -162,19 +163,20 @@ class Gatherer:
         group = outage.group if going_on and outage.problem is Problem.LONG else _last_run(outage)
         state = self._mirror.states.get(job.name)
         return replace(
-            facts,
-            run=_last_attempts(run for run in runs if run.group == group),
+            _with_attempts(facts, [run for run in runs if run.group == group]),
             success=None if state is None else _last_good(state.value, outage),
             blocked=() if outage.ended else _blocked(job.name, self._mirror),
         )
 
     async def _with_run(self, facts: JobFacts) -> JobFacts:
         subject, outage = facts.subject, facts.subject.outage
-        if subject.trend is not None:
+        name, group = subject.name, _last_run(outage)
+        if subject.trend is not None or not group:  # a blocked job has no run
             return facts
-        name, group, run = subject.name, _last_run(outage), facts.run
-        if not run:
-            run = _last_attempts((await self._history.query(Query(job=name, group=group), limit=1000)).executions)
+        if not facts.run or any(map(_is_cancelled_retry, facts.run)):  # the store forgets earlier attempts
+            recorded = (await self._history.query(Query(job=name, group=group), limit=1000)).executions
+            facts = _with_attempts(facts, [*recorded, *facts.run])
+        run = facts.run
         if not run:  # several fires that did not run may share a record
             older = Query(job=name, states=_NEVER_RAN, until=group)
             shared = (await self._history.query(older, limit=1)).executions
@@ -184,12 +186,15 @@ class Gatherer:
         return replace(facts, subject=subject, run=run)
 
     async def _with_details(self, facts: JobFacts) -> JobFacts:
+        ran = [execution for execution in facts.failed if execution.state.ran]
+        if ran and (facts.detailed or not facts.subject.outage.recovery_due):
+            output = await self._output(ran[0])
+            shown = last_lines(output) if facts.detailed else ""
+            facts = replace(facts, output=shown, error_line=_error_line(ran[0], output))
         if not facts.detailed or facts.subject.trend is not None:
             return facts
-        if ran := [execution for execution in facts.failed if execution.state.ran]:
-            facts = replace(facts, output=last_lines(await self._output(ran[0])))
         outage = facts.subject.outage
-        first = outage.group or outage.last
+        first = outage.group or outage.last or outage.since
         before = Query(job=facts.subject.name, states=frozenset({State.SUCCESS}), until=first - 1)
         if good := (await self._history.query(before, limit=1)).executions:
             facts = replace(facts, success=_success(good[0]))
@@ -199,7 +204,7 @@ class Gatherer:
         """Return the end of the output. It reaches the history a little after the execution has ended."""
         data = b""
         for _ in range(_READS):
-            output = (await self._history.outputs([execution.key], tail=_TAIL)).get(execution.key)
+            output = (await self._history.outputs([execution.key], tail=EXAMINED)).get(execution.key)
             data = b"" if output is None else output.data
             if output is None or output.size >= execution.output_size:
                 break
@@ -262,9 +267,11 @@ def _changed(before: Mapping[str, Any], after: Mapping[str, Any], path: str = ""
 
 
 def _rank(facts: JobFacts) -> tuple[bool, ...]:
-    """Sort those first whose details help most: not alarms, those that work again, or those whose node is away."""
-    subject = facts.subject
-    return not subject.outage.of_job, subject.ended > 0, not facts.urgent, bool(subject.outage.node), not facts.broken
+    """Sort those first whose details help most: not alarms, those that work again, or those that only lack their
+    node or the job above."""
+    subject, outage = facts.subject, facts.subject.outage
+    innocent = bool(outage.node or outage.blocked_by)
+    return not outage.of_job, subject.ended > 0, not facts.urgent, innocent, not facts.broken
 
 
 def _last_run(outage: Outage) -> int:
@@ -278,9 +285,32 @@ def _has_failed(run: Sequence[Execution]) -> bool:
     return len(failures) > 0 and all(one.state.final for one in run)
 
 
-def _last_attempts(executions: Iterable[Execution]) -> tuple[Execution, ...]:
-    attempts = tuple(executions)
-    return tuple(sorted(Run(attempts).last_attempts(), key=lambda execution: execution.node)) if attempts else ()
+def _with_attempts(facts: JobFacts, executions: Sequence[Execution]) -> JobFacts:
+    """Add the newest attempt on each node. A cancelled retry explains nothing, so the attempt before it counts."""
+    if not executions:
+        return facts
+    attempts = {(one.attempt, one.node): one for one in executions}
+    cancelled, run = False, list[Execution]()
+    for last in Run(executions).last_attempts():
+        before = attempts.get((last.attempt - 1, last.retry_of or last.node)) if _is_cancelled_retry(last) else None
+        cancelled |= before is not None
+        run.append(before or last)
+    return replace(facts, run=tuple(sorted(run, key=lambda execution: execution.node)), retry_cancelled=cancelled)
+
+
+def _is_cancelled_retry(execution: Execution) -> bool:
+    unstarted = not execution.started and execution.state in (State.KILLED, State.SKIPPED)
+    return execution.attempt > 1 and (unstarted or execution.error == REPLACED)
+
+
+def _error_line(execution: Execution, output: bytes) -> str:
+    """Return why the execution failed, in its own words. A program that was ended had no chance to say that."""
+    if execution.state is not State.FAILED or execution.error or ending_signal(execution.exit_code or 0):
+        return ""
+    if not execution.check:
+        return one_line(error_line(output))
+    status = output.partition(b"\n")[0].partition(b"|")[0]  # performance data and details follow it
+    return one_line(status.decode(errors="replace")) if len(output) < EXAMINED else ""
 
 
 def _success(execution: Execution) -> Success:

@@ -18,6 +18,8 @@ class Standing(Enum):
 
     FAILED = "Failed", "failed", "failed"
     MISSED = "Did not run", "did not run", "did not run"
+    REPLACED = "Did not finish", "did not finish", "did not finish"
+    BLOCKED = "Blocked", "is blocked", "are blocked"
     WAITING = "Not started", "has not started", "have not started"
     RUNNING = "Running too long", "has been running too long", "have been running too long"
     STILL_BROKEN = "Still broken", "is still broken", "are still broken"
@@ -29,6 +31,7 @@ class Standing(Enum):
     SLOWER = "Slower each day", "takes longer each day", "take longer each day"
     TAKEN = "Taken", "is taken", "are taken"
     WELL = "Work again", "works again", "work again"
+    UNBLOCKED = "No longer blocked", "is no longer blocked", "are no longer blocked"
     STEADY = "Have stayed well", "has stayed well", "have stayed well"
     CLOSED = "No longer watched", "is no longer watched", "are no longer watched"
 
@@ -38,7 +41,7 @@ class Standing(Enum):
     @property
     def good(self) -> bool:
         """Whether nobody has to do anything."""
-        return self in (Standing.WELL, Standing.STEADY, Standing.CLOSED)
+        return self in (Standing.WELL, Standing.UNBLOCKED, Standing.STEADY, Standing.CLOSED)
 
 
 class Words(NamedTuple):
@@ -66,7 +69,12 @@ _EXIT_CODES: Final = {126: "the command is not executable", 127: "the command wa
 
 def describe(facts: JobFacts, now: int) -> Words:
     """Return what happened to the job."""
-    return _WRITERS[facts.subject.outage.problem](facts, now)
+    outage = facts.subject.outage
+    if outage.blocked_by and outage.ended:
+        return Words(Standing.BLOCKED, "was blocked", "", f"it waited for {outage.blocked_by}")
+    if outage.blocked_by:
+        return Words(Standing.BLOCKED, "is blocked", "", outage.detail)
+    return _WRITERS[outage.problem](facts, now)
 
 
 def _failed(facts: JobFacts, _: int) -> Words:
@@ -77,7 +85,7 @@ def _failed(facts: JobFacts, _: int) -> Words:
     where = f" on {len(failed)} of {len(facts.run)} nodes" if len(failed) > 1 else first.node and f" on {first.node}"
     if not first.state.ran:
         return Words(Standing.MISSED, "did not run", where, _absence(facts) or failure(first) or why(first))
-    return Words(Standing.FAILED, VERBS.get(first.state, "failed"), where, failure(first))
+    return Words(Standing.FAILED, VERBS.get(first.state, "failed"), where, facts.error_line or failure(first))
 
 
 def failure(execution: Execution) -> str:
@@ -89,13 +97,14 @@ def failure(execution: Execution) -> str:
         return execution.error
     if execution.check:
         return f"{execution.check} (exit code {code})"
-    meaning = _EXIT_CODES.get(code) or _signal(code - 128)
+    meaning = _EXIT_CODES.get(code) or ending_signal(code)
     return f"exit code {code} ({meaning})" if meaning else f"exit code {code}"
 
 
-def _signal(number: int) -> str:
+def ending_signal(exit_code: int) -> str:
+    """Say which signal an exit code stands for; nothing if there is none."""
     try:
-        return f"ended by {signal.Signals(number).name}" if number > 0 else ""
+        return f"ended by {signal.Signals(exit_code - 128).name}" if exit_code > 128 else ""
     except ValueError:
         return ""
 
@@ -110,6 +119,8 @@ def _missed(facts: JobFacts, _: int) -> Words:
     outage = facts.subject.outage
     if facts.job is not None and facts.job.external:
         return Words(Standing.MISSED, "did not report a run" if outage.ended else "has not reported a run")
+    if facts.failed and (first := facts.failed[0]).state is State.KILLED:
+        return Words(Standing.REPLACED, "did not finish", f" on {first.node}", outage.detail or first.error)
     reason = _absence(facts) or outage.detail or (why(facts.failed[0]) if facts.failed else "")
     return Words(Standing.MISSED, "did not run", "", reason)
 
@@ -169,6 +180,11 @@ _WRITERS: Final = {
 # ---- How the job stands now, for a receiver that may have heard of it before.
 
 _LASTING: Final = frozenset({Occasion.REMINDER, Occasion.UNSILENCED, Occasion.RETURNED})
+_STILL: Final = {
+    Standing.FAILED: "still fails",
+    Standing.MISSED: "still does not run",
+    Standing.REPLACED: "still does not finish",
+}
 _HABITS: Final = {Problem.MISSED: "misses", Problem.LATE: "is late for", Problem.LONG: "takes too long in"}
 _ORDINALS: Final = ("second", "third", "fourth", "fifth", "sixth", "seventh", "eighth", "ninth", "tenth")
 
@@ -191,7 +207,9 @@ def headline(facts: Facts, job: JobFacts) -> Words:
         habit = f"{_HABITS.get(subject.flapping.problem, 'fails')} {_share(subject.flapping)}"
         since = day(job.job, facts.now, subject.flapping.since)
         return Words(Standing.FLAPPING, f"{'still ' if lasts else ''}{habit} since {since}")
-    if lasts and words.standing in (Standing.FAILED, Standing.MISSED):
+    if lasts and words.standing is Standing.BLOCKED:
+        return words._replace(verb="is still blocked")
+    if lasts and words.standing in _STILL:
         return _still(facts, job, words)
     return words
 
@@ -202,6 +220,8 @@ def _ended(facts: Facts, job: JobFacts, words: Words) -> Words:
         return Words(Standing.RELAPSED, "worked for a while, but is broken again")
     if job.subject.flapping is not None:
         return Words(Standing.STEADY, f"has stayed well since {day(job.job, facts.now, job.subject.ended)}")
+    if outage.blocked_by:  # it need not have run yet
+        return words._replace(standing=Standing.UNBLOCKED, verb=Standing.UNBLOCKED.one)
     slow = words.standing in (Standing.LATE, Standing.LONG) and len(job.run) > 0 and not job.failed
     if not facts.is_known(job):
         again = ", but succeeded" if slow else ", but works again"
@@ -216,9 +236,8 @@ def _still(facts: Facts, job: JobFacts, words: Words) -> Words:
     outage = job.subject.outage
     if outage.count == 1:
         return words._replace(standing=Standing.STILL_BROKEN, where=f"{words.where} and is still broken")
-    verb = "still fails" if words.standing is Standing.FAILED else "still does not run"
     runs = f"{counted(outage.count, 'run')} since {day(job.job, facts.now, outage.since)}"
-    return Words(Standing.STILL_BROKEN, verb, f"{words.where} ({runs})", words.reason)
+    return Words(Standing.STILL_BROKEN, _STILL[words.standing], f"{words.where} ({runs})", words.reason)
 
 
 def _share(flapping: Flapping) -> str:

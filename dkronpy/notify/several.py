@@ -9,13 +9,12 @@ from typing import Final, NamedTuple
 from dkronpy.model.notification import Problem
 from dkronpy.notify.details import (
     NOT_REPEATED,
-    NOTHING_TO_DO,
     commands,
     details,
-    has_gaps,
     job_url,
     node_advice,
     owner,
+    recovery_advice,
     waiting,
 )
 from dkronpy.notify.facts import Facts, JobFacts, Presence
@@ -158,7 +157,7 @@ def _list(facts: Facts, heading: Heading, jobs: Sequence[JobFacts], linked: Sequ
     if heading.standing is None:
         advice = NOT_REPEATED if heading.presence is Presence.BACK else node_advice(heading.node, heading.presence)
     elif heading.standing is Standing.WELL:
-        advice = f"{NOTHING_TO_DO} {NOT_REPEATED}" if any(map(has_gaps, jobs)) else NOTHING_TO_DO
+        advice = recovery_advice(facts, jobs)
     links = tuple(_link(facts, job) for job in jobs if job in linked) if facts.public_url else ()
     return Section(_title(heading), items=tuple(lines), advice=advice, links=links)
 

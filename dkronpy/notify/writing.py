@@ -5,14 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
+from msgspec.structs import replace
+
 from dkronpy.model.execution import Execution
-from dkronpy.model.notification import Flapping, Occasion, Problem, Trend
+from dkronpy.model.notification import OWNER, Flapping, Occasion, Problem, Trend
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND
 from dkronpy.notify.details import details, job_url, notes
 from dkronpy.notify.facts import Facts, JobFacts, Presence, topic
 from dkronpy.notify.faults import fault_details, fault_title, is_well
-from dkronpy.notify.message import MAX_SUBJECT, Link, Message, Section, Tone, as_text, clock
+from dkronpy.notify.message import MAX_SUBJECT, Link, Message, Section, Tone, as_text, clock, counted
 from dkronpy.notify.one_job import Standing, describe, headline
 from dkronpy.notify.several import sections, summary
 from dkronpy.planning.missing_nodes import listed
@@ -21,6 +23,8 @@ from dkronpy.planning.missing_nodes import listed
 
 DELAYED: Final = 300 * SECOND
 """A message that is sent this much later than it was made says so."""
+_DIVERSIONS: Final = 3
+"""How many of the receivers that could not be told a message names."""
 
 
 def write(facts: Facts) -> Message:
@@ -62,12 +66,16 @@ def _about(facts: Facts, job: JobFacts) -> Iterator[Section]:
 def _notes(facts: Facts) -> Iterator[str]:
     """Return remarks about the message itself."""
     notification = facts.notification
+    yield from _diverted(facts)
     yield from _unsaid(facts)
     if notification.digest:
         yield "This digest covers the time when the channel was quiet."
     elif facts.now - notification.made > DELAYED:
         made = clock(facts.jobs[0].job, facts.now)(notification.made)
-        yield f"This message was due on {made}. It was held back, or could not be sent earlier."
+        if notification.attempts or facts.now - notification.not_before > DELAYED:
+            yield f"This message has waited since {made}, because it could not be sent."
+        else:
+            yield f"This message has waited since {made}, to collect further news."
     if notification.last:
         owners = {job.subject.owner for job in facts.jobs if job.subject.outage.of_job and not job.subject.urgent}
         whose = "one of these owners" if len(owners) > 1 else "".join(owners) or (notification.team and "this team")
@@ -79,25 +87,34 @@ def _notes(facts: Facts) -> Iterator[str]:
         yield "Some details are missing, because the store or the history could not be read."
 
 
+def _diverted(facts: Facts) -> Iterator[str]:
+    """Say who should have been told in place of this channel, and why they were not."""
+    names: dict[tuple[str, str], list[str]] = {}
+    for subject in (job.subject for job in facts.jobs if job.subject.instead_of):
+        names.setdefault((subject.instead_of, subject.undelivered), []).append(subject.name)
+    for (channel, why), about in [*names.items()][:_DIVERSIONS]:
+        receiver = "the owner" if channel == OWNER else channel
+        yield f"{listed(about, 'is', 'are')} reported here because {receiver} could not be told: {why.rstrip('.')}."
+    if len(names) > _DIVERSIONS:
+        yield f"{counted(len(names) - _DIVERSIONS, 'more receiver')} could not be told either."
+
+
 def _unsaid(facts: Facts) -> Iterator[str]:
-    """Say what the receiver won't hear of, so that nobody takes silence for health."""
+    """Say what the receiver will hear of late or never, so that nobody takes silence for health."""
     flapping = [job.subject.name for job in facts.jobs if headline(facts, job).standing is Standing.FLAPPING]
     broken = [job for job in facts.jobs if job.broken and job.subject.flapping is None]
-    away = {job.subject.outage.node for job in broken if job.presence in (Presence.AWAY, Presence.DRAINED)}
-    back = {job.subject.outage.node for job in facts.jobs if job.subject.outage.of_job and facts.is_known(job)}
-    back -= {"", *(job.subject.outage.node for job in broken)}
     if flapping:
         yield (
             f"While {listed(flapping, 'is', 'are')} unreliable, single failures give no message. The next one comes "
-            "when a job stays broken, when it has stayed well, or as a reminder in the morning."
+            "when a job fails 5 times in a row or for 3h, when it has not failed for 30h, or as a reminder."
         )
-    unheard = "give no message, unless they are urgent."
-    if away:
-        yield f"Until {listed(sorted(away), 'is', 'are')} back, other jobs that fail for that reason {unheard}"
-    if back:
-        yield f"There are no messages when other jobs that failed because of {' and '.join(sorted(back))} work again."
-    for cause in sorted({job.subject.outage.cause for job in broken if not job.subject.outage.node} - {""}):
-        yield f"Until this is over ({cause}), other jobs that fail for that reason {unheard}"
+    if relapsed := [job.subject.name for job in broken if job.subject.outage.relapse]:
+        yield (
+            f"{listed(relapsed, 'has', 'have')} broken again soon after a recovery, so the next recovery is only told "
+            "once it has lasted 15m."
+        )
+    if any(job.subject.outage.cause or job.presence in (Presence.AWAY, Presence.DRAINED) for job in broken):
+        yield "Further jobs that fail for the same reason are collected for up to 15m, unless they are urgent."
 
 
 # ---- A notification as JSON, for programs. Receivers rely on the names: fields may be added, but not removed.
@@ -144,7 +161,8 @@ def _job(facts: Facts, job: JobFacts) -> dict[str, Any]:
         "by": subject.by,
         "urgent": subject.urgent,
         "problem": outage.problem,
-        "reason": describe(job, facts.now).reason,
+        "reason": describe(replace(job, error_line=""), facts.now).reason,
+        "error_line": job.error_line,
         "cause": outage.cause,
         "away_node": outage.node,
         "since": rfc3339(outage.since),
@@ -153,6 +171,9 @@ def _job(facts: Facts, job: JobFacts) -> dict[str, Any]:
         "flapping": None if subject.flapping is None else _flapping(subject.flapping),
         "trend": None if subject.trend is None else _trend(subject.trend),
         "blocked": [*job.blocked],
+        "blocked_by": outage.blocked_by,
+        "instead_of": subject.instead_of,
+        "undelivered": subject.undelivered,
         "executions": [_execution(execution) for execution in job.run],
         "output": job.output,
         "url": job_url(facts, job),

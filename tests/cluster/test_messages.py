@@ -23,7 +23,7 @@ def test_a_mail_says_what_to_do_and_lets_its_reader_take_the_failure(make_agent:
         assert agent.call("POST", "/v1/jobs/extract/run").status < 300
         until(lambda: server.mails, 60, "a mail about the failure")
         text = server.mails[0].part()
-        assert text.startswith("Urgent: extract failed on node1: exit code 1")
+        assert text.startswith("Urgent: extract failed on node1: ssh: connect to host db9")
         assert all(words in text for words in ("Ask the database team.", "publish waits for this.", "can't be reached"))
         (path,) = re.findall(rf"Take it: {URL}(\S+)", text)
         assert agent.call("POST", path).status < 400

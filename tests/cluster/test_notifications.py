@@ -24,7 +24,7 @@ def test_a_failing_job_is_one_message_and_one_when_it_works_again(
         works.touch()
         until(lambda: len(server.mails) == 2, 60, "a mail about the recovery")
         failed, works_again = (mail.message for mail in server.mails)
-        assert "backup failed on node1: exit code 1" in failed["Subject"]
+        assert "backup failed on node1: no space left" in failed["Subject"]
         assert "no space left" in server.mails[0].part()
         assert "backup works again" in works_again["Subject"]
 

@@ -34,7 +34,7 @@ async def test_a_job_that_flaps() -> None:
     said = await world.text(failed("sync", flapping=FLAPS, ended=NOW))
     assert said.startswith("sync fails about every fourth run since Monday\n")
     assert " 12 of 48 runs since Mon 14 Dec, 02:32 CET, up to 2 in a row\n" in said
-    assert " It failed on db1: exit code 1\n" in said
+    assert " It failed on db1: no route to db9\n" in said
     assert "  | no route to db9\n" in said
     assert "It works at the moment." in said
     assert f"Take it: {URL}/take/sync.{FLAPS.since}.ops\n" in said
@@ -101,9 +101,12 @@ async def test_a_job_that_takes_longer_each_day() -> None:
 @pytest.mark.parametrize(
     ("occasion", "begins"),
     [
-        (Occasion.ESCALATED, "Not taken: x failed on db1: exit code 1\n\nOthers were told, but nobody has taken it.\n"),
-        (Occasion.UNSILENCED, "x failed on db1 and is still broken: exit code 1\n\nThe silence by anna has ended.\n"),
-        (Occasion.RETURNED, "x failed on db1 and is still broken: exit code 1\n\nIt was taken by anna, but nobody has"),
+        (Occasion.ESCALATED, "Not taken: x failed on db1: no route to db9\n\nOthers were told, but nobody has taken"),
+        (
+            Occasion.UNSILENCED,
+            "x failed on db1 and is still broken: no route to db9\n\nThe silence by anna has ended.\n",
+        ),
+        (Occasion.RETURNED, "x failed on db1 and is still broken: no route to db9\n\nIt was taken by anna, but nobody"),
         (Occasion.TAKEN, "x is taken by anna\n\nNode: "),
     ],
 )
@@ -119,7 +122,7 @@ async def test_a_failure_that_was_taken_while_the_message_waited() -> None:
     world.mirror.silences["1"] = Versioned(Silence(jobs=("x",), taken=True, until=NOW + HOUR, by="anna"), 1)
     about = failed("x", occasion=Occasion.ESCALATED)
     said = await world.text(about)
-    assert said.startswith("x failed on db1: exit code 1\n\nIt is taken by anna.\n")
+    assert said.startswith("x failed on db1: no route to db9\n\nIt is taken by anna.\n")
     assert "Take it" not in said
     world.now += HOUR
     assert (await world.title(about)).startswith("Not taken: ")
@@ -169,7 +172,7 @@ async def test_what_does_not_run_because_of_it() -> None:
     world.state(about, ended=NOW)
     assert "for this" not in await world.text(about)
     world.state(failed("other"))
-    assert "- other failed on db1: exit code 1; publish waits for this\n" in await world.text(
+    assert "- other failed on db1: no route to db9; publish waits for this\n" in await world.text(
         failed("extract"), failed("other")
     )
 
@@ -198,7 +201,7 @@ async def test_a_common_cause() -> None:
     said = await world.text(*about)
     assert said.startswith(f"10 jobs failed: {CAUSE}\n")
     assert all(f"{URL}/take/{name}." in said for name in names)
-    assert f"Until this is over ({CAUSE}), other jobs that fail for that reason give no message" in said
+    assert "Further jobs that fail for the same reason are collected" in said
     assert await world.title(*about, failed("lone", cause="a disk on db1 is full")) == (
         f"10 jobs failed: {CAUSE}; lone failed on db1"
     )
@@ -210,8 +213,8 @@ async def test_urgent_jobs_come_first() -> None:
     about = [*map(failed, "abcd"), failed("payroll", urgent=True)]
     message = await world.message(*about)
     assert message.title == "Urgent: 5 jobs failed: payroll, a, b …"
-    assert message.sections[0].items[0] == "payroll (urgent) failed on db1: exit code 1"
-    assert message.sections[1].title == "payroll failed on db1: exit code 1"
+    assert message.sections[0].items[0] == "payroll (urgent) failed on db1: no route to db9"
+    assert message.sections[1].title == "payroll failed on db1: no route to db9"
     missed = failed("payroll", urgent=True, problem=Problem.MISSED, detail="it was paused")
     assert await world.title(*about[:2], missed) == "Urgent: payroll did not run; 2 jobs failed: a, b"
     assert await world.title(failed("payroll", urgent=True, ended=NOW, recovery_due=NOW)) == (

@@ -26,13 +26,14 @@ async def test_a_failed_run() -> None:
     )
     await world.ran("backup", attempt=2, output=b"starting\n\x1b[31mno route to db9\x1b[0m\n")
     assert await world.text(failed("backup", since=DUE - DAY, count=2)) == (
-        "backup failed on db1: exit code 1\n"
+        "backup failed on db1: no route to db9\n"
         "\n"
         "Job:           Nightly backup\n"
         "Owner:         db team\n"
         "Node:          db1\n"
         "Due:           Sun 20 Dec, 02:30 CET, started 12s late\n"
         "Ran for:       1m\n"
+        "Result:        exit code 1\n"
         "Attempts:      2\n"
         "Failing since: Sat 19 Dec, 02:30 CET (2 runs)\n"
         "Last worked:   Thu 17 Dec, 02:42 CET\n"
@@ -181,7 +182,7 @@ async def test_a_run_that_failed_on_one_node_and_was_lost_on_another() -> None:
     await world.ran("x", node="db1", state=State.LOST, exit_code=None, error="db1 is gone")
     await world.ran("x", node="db2", output=b"no space left")
     said = await world.text(failed("x"))
-    assert said.startswith("x failed on 2 of 2 nodes: exit code 1")
+    assert said.startswith("x failed on 2 of 2 nodes: no space left")
     assert "no space left" in said
 
 
@@ -208,26 +209,16 @@ async def test_reminders_and_recoveries() -> None:
     await world.ran("x", output=b"oh no\n")
     since = DUE - 3 * DAY
     assert await world.title(failed("x", since=since, count=4), reminder=True) == (
-        "x still fails on db1 (4 runs since Thursday): exit code 1"
+        "x still fails on db1 (4 runs since Thursday): oh no"
     )
-    assert await world.title(failed("x"), reminder=True) == "x failed on db1 and is still broken: exit code 1"
+    assert await world.title(failed("x"), reminder=True) == "x failed on db1 and is still broken: oh no"
     known = await world.text(failed("x", since=since, ended=NOW, recovery_due=NOW, count=4))
     assert known.startswith("x works again after 3d\n\nFailed from:   Thu 17 Dec, 02:30 CET (4 runs)\n")
     assert "oh no" not in known
     both = await world.text(failed("x", ended=NOW))
-    assert both.startswith("x failed on db1, but works again: exit code 1\n")
+    assert both.startswith("x failed on db1, but works again: oh no\n")
     assert "Working since: Sun 20 Dec, 02:32 CET, 48s later\n" in both
     assert "oh no" in both
-
-
-async def test_the_return_of_a_node() -> None:
-    world = World()
-    world.job("x")
-    said = await world.text(failed("x", problem=Problem.MISSED, node="db1", ended=NOW, recovery_due=NOW))
-    note = "There are no messages when other jobs that failed because of db1 work again.\n"
-    assert note in said
-    assert note not in await world.text(failed("x", node="db1", ended=NOW)), "it worked without db1"
-    assert note not in await world.text(failed("node/db1", problem=Problem.FAULT, node="db1", ended=NOW))
 
 
 async def test_an_outage_that_ended_while_the_message_waited() -> None:
@@ -239,7 +230,7 @@ async def test_an_outage_that_ended_while_the_message_waited() -> None:
     world.now += HOUR
     said = await world.text(about)
     assert said.startswith("x failed on db1, but works again: exit code 1\n")
-    assert "This message was due on Sun 20 Dec, 02:32 CET. It was held back, or could not be sent earlier." in said
+    assert "This message has waited since Sun 20 Dec, 02:32 CET, because it could not be sent." in said
 
 
 async def test_jobs_are_grouped_by_their_reason() -> None:
@@ -257,7 +248,8 @@ async def test_jobs_are_grouped_by_their_reason() -> None:
         "db1 is away",
         "Failed",
         "Work again",
-        *(f"{name} failed on db1: exit code 1" for name in ("job0", "job2")),
+        "job0 failed on db1: exit code 1",
+        "job2 failed on db1: oh no",
     ]
     assert [section.title for section in said.sections] == [*titles, ""]
     assert said.sections[0].items[0] == "Sun 20 Dec, 01:30 UTC: a did not run"
@@ -275,7 +267,7 @@ async def test_more_jobs_than_a_message_lists() -> None:
     assert ": job50 " not in said
     assert "- and 10 more\n" in said
     assert "240 more jobs are affected.\n" in said
-    assert "Until db1 is back, other jobs that fail for that reason give no message, unless they are urgent.\n" in said
+    assert "Further jobs that fail for the same reason are collected for up to 15m, unless they are urgent.\n" in said
     assert "This channel has reached its limit of messages an hour." in said
 
 
