@@ -21,7 +21,7 @@ def module() -> str:
     for name, kind in KINDS.items():
         lines.append(f"  {name}: {{ title: {_js(kind.title)}, offer: {_js(kind.offer or kind.title)}, inputs: [")
         lines += [f"    {_input(entered)}," for entered in kind.inputs]
-        lines.append("  ] },")
+        lines.append(f"  ], notice: {_js(kind.notice)} }}," if kind.notice else "  ] },")
     return "\n".join([*lines, "};\n"])
 
 

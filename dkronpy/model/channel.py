@@ -14,7 +14,15 @@ from pydantic import AfterValidator, Field
 
 from dkronpy.model.calendar import Blackouts
 from dkronpy.model.channel_kinds import KINDS
-from dkronpy.model.channel_services import MAX_URL, EventsIntegration, Integration, Ntfy, ServiceUrl, checked_url
+from dkronpy.model.channel_services import (
+    MAX_URL,
+    EventsIntegration,
+    Integration,
+    JiraIntegration,
+    Ntfy,
+    ServiceUrl,
+    checked_url,
+)
 from dkronpy.model.document import Document, written_fields
 from dkronpy.model.fields import CHOICE, MAX_ENTRIES, GroupName, Key, List, Text, Texts, Value, Values
 from dkronpy.model.notification import Escalation
@@ -29,6 +37,7 @@ _NAMED_ADDRESS: Final = re.compile(r"[^<>]*<([^<>]*)>")
 _HOST: Final = re.compile(r"[A-Za-z0-9_.-]+")
 _TOKEN: Final = re.compile(r"[!#$%&'*+.^_`|~0-9A-Za-z-]+")
 """A token of HTTP: a method, or the name of a header."""
+_PAGING_SCHEMES: Final = ("pagerduty://", "opsgenie://", "jira://")
 _SCHEME: Final = re.compile(r"([A-Za-z][A-Za-z0-9+.-]*)://.", re.DOTALL)
 
 
@@ -210,6 +219,7 @@ class Channel(Document, frozen=True, gc=False, omit_defaults=True):
     """The URL of Prometheus's Alertmanager. Secret, because it may contain a login."""
     receives: Annotated[Receives, CHOICE] | None = None
     """`urgent` or `all`: it is told about those jobs and alarms, also if the jobs have other channels."""
+    jsm: JiraIntegration | None = None
 
     def check(self) -> None:
         given = [name for name in KINDS if getattr(self, name)]
@@ -228,7 +238,7 @@ class Channel(Document, frozen=True, gc=False, omit_defaults=True):
     @property
     def keeps_incidents(self) -> bool:
         """Whether its service keeps an incident open for each job, until it is told that it is over."""
-        return KINDS[self.kind].keeps_incidents or self.apprise.lower().startswith(("pagerduty://", "opsgenie://"))
+        return KINDS[self.kind].keeps_incidents or self.apprise.lower().startswith(_PAGING_SCHEMES)
 
     @property
     def target(self) -> str:

@@ -51,6 +51,8 @@ class ChannelKind(NamedTuple):
     """How the form offers the kind, if its title says too little."""
     keeps_incidents: bool = False
     """Whether the service keeps an incident open for each job, until it is told that it is over."""
+    notice: str = ""
+    """A warning for everybody who has such a channel, also through Apprise."""
 
 
 def _origin(url: str) -> str:
@@ -82,22 +84,32 @@ def _by_url(name: str, title: str, help: str, *, keeps_incidents: bool = False) 
     return ChannelKind(title, (url,), _origin, keeps_incidents=keeps_incidents)
 
 
-def _by_key(name: str, title: str, label: str, help: str) -> ChannelKind:
-    """Return the kind of a paging service that has regions."""
+def _by_key(
+    name: str,
+    title: str,
+    label: str,
+    help: str,
+    *,
+    servers: str = "us, eu or a URL",
+    usual: str = "us",
+    notice: str = "",
+) -> ChannelKind:
+    """Return the kind of a paging service. `servers` says which it has, and `usual` is the default one."""
     inputs = (
         ChannelInput(f"{name}.key", label, f"--{name}", "KEY", help, secret=True),
-        ChannelInput(f"{name}.server", "Server", f"--{name}-server", "SERVER", "us, eu or a URL", default="us"),
+        ChannelInput(f"{name}.server", "Server", f"--{name}-server", "SERVER", servers, default=usual),
     )
 
     def target(_key: str) -> str:
         return title
 
     def server(channel: Mapping[str, Any]) -> str:
-        return channel[name]["server"] or "us"
+        return channel[name]["server"] or usual
 
-    return ChannelKind(title, inputs, target, server, keeps_incidents=True)
+    return ChannelKind(title, inputs, target, server, keeps_incidents=True, notice=notice)
 
 
+JSM_SERVER: Final = "https://api.atlassian.com/jsm/ops/integration"
 _OF_SETTINGS: Final = "that of the servers' settings"
 _ENCRYPTIONS: Final = {"auto": "automatic", "starttls": "STARTTLS", "tls": "TLS", "none": "none"}
 
@@ -131,7 +143,14 @@ KINDS: Final[Mapping[str, ChannelKind]] = {
         target=_origin,
     ),
     "pagerduty": _by_key("pagerduty", "PagerDuty", "Integration key", "an Events API v2 integration of PagerDuty"),
-    "opsgenie": _by_key("opsgenie", "Opsgenie", "API key", "an API integration of Opsgenie"),
+    "jsm": _by_key(
+        "jsm", "Jira Service Management", "API key", "an API integration of Jira Service Management",
+        servers="a URL", usual=JSM_SERVER,
+    ),
+    "opsgenie": _by_key(
+        "opsgenie", "Opsgenie", "API key", "an API integration of Opsgenie",
+        notice="Opsgenie's API ends on 5 April 2027: switch to its successor, Jira Service Management (jsm)",
+    ),
     "alertmanager": _by_url(
         "alertmanager", "Alertmanager", "an Alertmanager, such as http://alertmanager:9093", keeps_incidents=True
     ),

@@ -43,7 +43,11 @@ def _server(text: str) -> str:
         return text
     if "://" not in text:
         raise ValueError("is neither a region nor a URL: write us, eu or https://host")
-    if set("@?#") & set(checked_url(text)):
+    return _public_url(text)
+
+
+def _public_url(text: str) -> str:
+    if text and set("@?#") & set(checked_url(text)):
         raise ValueError("has a login or a query, but everybody can read this field: write https://host")
     return text
 
@@ -100,3 +104,10 @@ class EventsIntegration(Integration, frozen=True, gc=False, omit_defaults=True):
 
     key: Annotated[Text, AfterValidator(_INTEGRATION_KEY)]
     """Secret."""
+
+
+class JiraIntegration(Integration, frozen=True, gc=False, omit_defaults=True):
+    """An integration of the type API in Jira Service Management."""
+
+    server: Annotated[Text, AfterValidator(_public_url)] = ""
+    """A URL. Empty: Atlassian's, which is the same for all regions."""

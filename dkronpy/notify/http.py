@@ -61,7 +61,7 @@ class Unreachable(NotSent):
 
 
 class Refused(NotSent):
-    """The answer has another status than 2xx. `retry_after` is the seconds to wait, if it is 429 and says so."""
+    """The answer has another status than 2xx. `retry_after` is the seconds to wait, if the receiver says so."""
 
     def __init__(self, text: str, retry_after: float | None) -> None:
         super().__init__(text)
@@ -142,6 +142,8 @@ _Answer = TypeVar("_Answer")
 
 _WAITS, _LONGEST_WAIT = 2, 10.0
 """How often a request waits after a 429, and for how many seconds at most. Otherwise the attempt fails."""
+_WEB_PAGE: Final = re.compile(rb"\s*<(?:!doctype html|html)", re.IGNORECASE)
+"""No service confirms a message like this, but its web site or a proxy's sign-in may, with the status 200."""
 
 
 def size(body: Json) -> int:
@@ -176,9 +178,13 @@ async def _call(method: str, url: str, body: bytes, service: str, authorization:
     waits = 0
     while True:
         try:
-            return await send(method, url, body, where, headers=headers, secrets=secrets, read=True)
+            answer = await send(method, url, body, where, headers=headers, secrets=secrets, read=True)
         except Refused as error:
             if error.retry_after is None or error.retry_after > _LONGEST_WAIT or waits == _WAITS:
                 raise
             waits += 1
             await asyncio.sleep(error.retry_after)
+            continue
+        if _WEB_PAGE.match(answer):
+            raise NotSent(f"{where} answered with a web page: check its URL, and that no sign-in is in front of it")
+        return answer

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Callable, Mapping
+from typing import Final, NamedTuple
 
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.catalog.secrets import Unusable
@@ -12,14 +13,26 @@ from dkronpy.config import Settings
 from dkronpy.model.channel import Channel, ChannelRecord
 from dkronpy.model.channel_kinds import KINDS
 from dkronpy.model.notification import OWNER, Notification
+from dkronpy.model.units import SECOND
 from dkronpy.notify.gathering import Gatherer
-from dkronpy.notify.http import NotSent, Undeliverable
+from dkronpy.notify.http import NotSent, Refused, Undeliverable
 from dkronpy.notify.kinds import Letter, courier_of
 from dkronpy.notify.owners import owner_channel
 from dkronpy.notify.writing import write
 from dkronpy.planning.oncall.outbox import Delivery
 
 log = logging.getLogger(__name__)
+
+LONGEST_REST: Final = 3600.0
+"""The most seconds for which a receiver can ask to be left alone."""
+
+
+class _Rest(NamedTuple):
+    """The receiver of this version of a channel wants no request before `until` (ns)."""
+
+    channel: Versioned[ChannelRecord] | None
+    until: int
+    error: str
 
 
 class Messenger:
@@ -40,12 +53,19 @@ class Messenger:
         self._channel = channel
         self._now = now
         self._couriers = {kind: courier_of(kind)() for kind in KINDS}
+        self._rests: dict[str, _Rest] = {}
 
     async def attempt(self, id: str, notification: Notification) -> Delivery:
-        """Send a message, and return the result."""
+        """Send a message, and return the result. While the receiver wants no requests, fail without one."""
+        channel, rest = self._channels.get(notification.channel), self._rests.get(notification.channel)
+        if rest is not None and rest.channel == channel and self._now() < rest.until:
+            return Delivery(id, self._now(), rest.error)
         try:
             await self.send(id, notification)
         except NotSent as error:
+            if isinstance(error, Refused) and error.retry_after:
+                until = self._now() + int(min(error.retry_after, LONGEST_REST) * SECOND)
+                self._rests[notification.channel] = _Rest(channel, until, str(error))
             return Delivery(id, self._now(), str(error), rejected=isinstance(error, Undeliverable))
         except Exception as error:  # neither the leader nor the watchdog may stop because of a message
             log.exception("a message could not be sent", extra={"channel": notification.channel, "notification": id})

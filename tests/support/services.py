@@ -6,7 +6,7 @@ import json
 import re
 import time
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 from urllib.parse import parse_qs, unquote, urlsplit
 
@@ -17,6 +17,7 @@ from dkronpy.model.units import SECOND
 from tests.support.receiver import Received
 
 KEY = "0123456789abcdefT0KEN56789abcdef"
+JSM_PATH = "/jsm/ops/integration"
 
 
 def strictly(answer: Callable[[Received], web.Response]) -> Callable[[Received], web.Response]:
@@ -147,7 +148,7 @@ class Pager:
         assert request.headers["Authorization"] == f"GenieKey {KEY}"
         if request.method == "GET":
             assert request.path == "/v2/alerts/requests/r-1"
-            return web.json_response({"data": {"success": True}})
+            return web.json_response({"data": {"isSuccess": True, "status": "Created alert"}})
         body = request.json
         within(body["source"], 100)
         within(body.get("user", " "), 100)
@@ -164,6 +165,10 @@ class Pager:
             actions = {"acknowledge": self._acknowledge, "close": self._resolve}
             actions[named[2]](named[1])
         return web.json_response({"result": "Request will be processed", "requestId": "r-1"}, status=202)
+
+    def jsm(self, request: Received) -> web.Response:
+        assert request.path.startswith(JSM_PATH)
+        return self.opsgenie(replace(request, path=request.path.removeprefix(JSM_PATH)))
 
     def _trigger(self, key: str, body: dict[str, Any]) -> None:
         if key not in self.open:

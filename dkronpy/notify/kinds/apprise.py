@@ -1,7 +1,7 @@
 """Sends messages to the services that Apprise speaks.
 
-Apprise can't acknowledge an incident, nor close one that another process has opened. So for PagerDuty and Opsgenie it
-only reads the URL."""
+Apprise can't acknowledge an incident, nor close one that another process has opened. So for paging services it only
+reads the URL."""
 
 from __future__ import annotations
 
@@ -16,6 +16,7 @@ from dkronpy.model.channel import Channel
 from dkronpy.notify.http import NotSent, quoted
 from dkronpy.notify.kinds import Letter, ntfy
 from dkronpy.notify.kinds.incidents import Desk, IncidentCourier
+from dkronpy.notify.kinds.jsm import JsmDesk
 from dkronpy.notify.kinds.opsgenie import OpsgenieDesk
 from dkronpy.notify.kinds.pagerduty import PagerDutyDesk
 from dkronpy.notify.message import Link, Message, Tone, body_text, harmless
@@ -157,7 +158,7 @@ def _pagerduty(service: Any) -> Desk:
     return PagerDutyDesk(service.integration_key, service.region_name, fixed, service.details, links)
 
 
-def _opsgenie(service: Any) -> Desk:
+def _opsgenie(service: Any, desk: type[OpsgenieDesk] = OpsgenieDesk) -> Desk:
     given = {
         "responders": service.targets,
         "tags": service.parse_url(service.url()).get("tags"),
@@ -166,7 +167,11 @@ def _opsgenie(service: Any) -> Desk:
         "details": service.details,
         "user": service.user,
     }
-    return OpsgenieDesk(service.apikey, service.region_name, {name: value for name, value in given.items() if value})
+    return desk(service.apikey, service.region_name, {name: value for name, value in given.items() if value})
 
 
-_DESKS: Final = {"NotifyPagerDuty": _pagerduty, "NotifyOpsgenie": _opsgenie}
+def _jsm(service: Any) -> Desk:
+    return _opsgenie(service, JsmDesk)
+
+
+_DESKS: Final = {"NotifyPagerDuty": _pagerduty, "NotifyOpsgenie": _opsgenie, "NotifyJira": _jsm}

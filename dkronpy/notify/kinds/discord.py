@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import math
 import re
 from typing import Final
 from urllib.parse import parse_qsl, urlencode, urlsplit
 
 from dkronpy.config import Settings
 from dkronpy.model.channel import Channel
-from dkronpy.notify.http import Json, post
+from dkronpy.notify.http import Json, Refused, post
 from dkronpy.notify.kinds import Courier, Letter
 from dkronpy.notify.markup import Markdown, main_links, without_links
 from dkronpy.notify.message import Link, Message, Section, one_line
@@ -26,7 +27,12 @@ class DiscordCourier(Courier):
     async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
         parts = urlsplit(channel.discord)
         url = parts._replace(query=urlencode(dict(parse_qsl(parts.query)) | _QUERY)).geturl()
-        await post(url, fitted(letter.message, _body, _fits), "Discord")
+        try:
+            await post(url, fitted(letter.message, _body, _fits), "Discord")
+        except Refused as error:
+            if "unknown webhook" in str(error).lower():  # Discord restricts those who keep calling a deleted one
+                error.retry_after = math.inf
+            raise
 
 
 COURIER: Final = DiscordCourier

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Final
+from typing import ClassVar, Final
 from urllib.parse import quote
 
 import msgspec
 
 from dkronpy.config import Settings
 from dkronpy.model.channel import Channel
-from dkronpy.notify.http import Json, Refused, decoded, get, post
+from dkronpy.notify.http import Json, NotSent, Refused, decoded, get, post, quoted
 from dkronpy.notify.kinds import Letter, Severity
 from dkronpy.notify.kinds.incidents import Desk, Incident, IncidentCourier
 from dkronpy.notify.message import one_line
@@ -29,9 +30,21 @@ class _Receipt(msgspec.Struct, frozen=True, rename="camel"):
     request_id: str
 
 
+class _Outcome(msgspec.Struct, frozen=True, rename="camel"):
+    is_success: bool = True
+    status: str = ""
+
+
+class _Status(msgspec.Struct, frozen=True):
+    data: _Outcome | None = None
+
+
 @dataclass(frozen=True)
 class OpsgenieDesk(Desk):
     """`server` is a region or a URL. Every alert has the fields in `fixed`."""
+
+    service: ClassVar[str] = "Opsgenie"
+    regions: ClassVar[dict[str, str]] = REGIONS
 
     key: str = field(repr=False)
     server: str
@@ -51,25 +64,22 @@ class OpsgenieDesk(Desk):
         await self._act("close", incident)
 
     async def test(self, incident: Incident) -> None:
-        await self._wait_for(await self._create(incident))
+        outcome = await self._wait_for(await self._create(incident))
+        if outcome is not None and not outcome.is_success:
+            why = quoted(outcome.status, [self.key])
+            raise NotSent(f"{self.service} took the request, but made no alert: check the integration's rules{why}")
         await self._act("close", incident)
 
-    async def _wait_for(self, answer: bytes) -> None:
-        """Wait until a request has taken effect. Opsgenie only promises that, so the next one could overtake it."""
-        receipt = decoded(answer, _Receipt, "Opsgenie")
+    async def _wait_for(self, answer: bytes) -> _Outcome | None:
+        """Wait until a request has taken effect. The service only promises that, so the next one could overtake it.
+        A key that may not read is always refused: then all pauses pass, and the outcome is unknown."""
+        url = self._url(f"/requests/{quote(decoded(answer, _Receipt, self.service).request_id, safe='')}")
         for pause in _PAUSES:
             await asyncio.sleep(pause)
-            if await self._is_processed(receipt):
-                return
-
-    async def _is_processed(self, receipt: _Receipt) -> bool:
-        """A key that may not read is always refused. Then all pauses pass."""
-        url = self._url(f"/requests/{quote(receipt.request_id, safe='')}")
-        try:
-            await get(url, "Opsgenie", authorization=f"GenieKey {self.key}", secrets=[self.key])
-        except Refused:
-            return False
-        return True
+            with suppress(Refused):
+                status = await get(url, self.service, authorization=f"GenieKey {self.key}", secrets=[self.key])
+                return decoded(status, _Status, self.service).data
+        return None
 
     async def _create(self, incident: Incident) -> bytes:
         alert = {
@@ -88,10 +98,10 @@ class OpsgenieDesk(Desk):
 
     async def _post(self, path: str, fields: Json) -> bytes:
         body, authorization = {"source": "dkron", **fields}, f"GenieKey {self.key}"
-        return await post(self._url(path), body, "Opsgenie", authorization=authorization, secrets=[self.key])
+        return await post(self._url(path), body, self.service, authorization=authorization, secrets=[self.key])
 
     def _url(self, path: str) -> str:
-        server = REGIONS.get(self.server or "us", self.server).rstrip("/").removesuffix("/v2/alerts")
+        server = self.regions.get(self.server or "us", self.server).rstrip("/").removesuffix("/v2/alerts")
         return f"{server}/v2/alerts{path}"
 
 

@@ -2,23 +2,28 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import Final
 
 from dkronpy.config import Settings
 from dkronpy.model.channel import Channel
-from dkronpy.notify.http import Json, post, size
+from dkronpy.notify.http import Json, NotSent, post, size
 from dkronpy.notify.kinds import Courier, Letter
 from dkronpy.notify.message import MAX_TEXT, Message, Section, Tone, harmless, one_line, plain
 from dkronpy.notify.shortening import fitted
 
 _BYTES: Final = 20_000
 """Teams takes about 28 KB, including what it adds. The web hook accepts more, and the workflow then fails unseen."""
+_REFUSAL: Final = re.compile(rb"endpoint returned HTTP error (\d{3})")
+"""The web hook of a connector says this with the status 200."""
 
 
 class TeamsCourier(Courier):
     async def deliver(self, channel: Channel, letter: Letter, settings: Settings) -> None:
-        await post(channel.teams, fitted(letter.message, _body, lambda body: size(body) <= _BYTES), "Teams")
+        answer = await post(channel.teams, fitted(letter.message, _body, lambda body: size(body) <= _BYTES), "Teams")
+        if refused := _REFUSAL.search(answer):
+            raise NotSent(f"the web hook took the message, but Teams answered {refused[1].decode()}")
 
 
 COURIER: Final = TeamsCourier

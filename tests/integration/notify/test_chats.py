@@ -16,7 +16,7 @@ from dkronpy.model.notification import Flapping, Subject
 from dkronpy.notify.http import NotSent
 from dkronpy.notify.shortening import SHORTENED
 from tests.conftest import sample
-from tests.support.notifying import DUE, NOW, World, failed, notification
+from tests.support.notifying import DUE, NOW, SECOND, World, failed, notification
 from tests.support.receiver import Received, Receiver, receiver
 from tests.support.services import CHATS, objects
 
@@ -54,7 +54,8 @@ async def test_a_failure_has_its_cause_its_output_and_its_links(server: Receiver
     await here.ran("backup", output=b"pg_dump: no route to host\n")
     text = shown(await sent(server, here))
     for part in (
-        "backup failed on db1: exit code 1",
+        "backup failed on db1: pg",
+        "exit code 1",
         "Ran for",
         "pg_dump: no route to host",
         f"{SITE}/ui/#/jobs/backup",
@@ -169,3 +170,35 @@ async def test_a_short_retry_after_is_awaited(
     server.reply = reply
     error = (await here.messenger.attempt("id", notification(failed("backup")))).error
     assert (len(server.requests), "answered 429" not in error) == (requests, arrives)
+
+
+@pytest.mark.parametrize(
+    ("kind", "status", "answer", "seconds"),
+    [("slack", 429, "", 65), ("discord", 404, '{"message": "Unknown Webhook", "code": 10015}', 3600)],
+)
+async def test_a_service_is_left_alone_for_as_long_as_it_asks(
+    server: Receiver, kind: str, status: int, answer: str, seconds: int
+) -> None:
+    here, letter = world(server, kind), notification(failed("backup"))
+    server.reply = lambda _: web.Response(status=status, text=answer, headers={"Retry-After": "65"})
+    for later, requests in ((0, 1), (seconds - 1, 1), (seconds, 2)):
+        here.now = NOW + later * SECOND
+        assert f"answered {status}" in (await here.messenger.attempt("id", letter)).error
+        assert len(server.requests) == requests
+    server.reply = CHATS[kind]
+    here.channel("ops", **{kind: f"{server.url}/hooks/repaired"})
+    assert (await here.messenger.attempt("id", letter)).error == ""
+
+
+@pytest.mark.parametrize(
+    ("kind", "answer", "error"),
+    [
+        ("teams", "Microsoft Teams endpoint returned HTTP error 429 with ContextId 1", "Teams answered 429"),
+        ("mattermost", "<!DOCTYPE html><title>Sign in</title>", "answered with a web page"),
+    ],
+)
+async def test_the_status_200_is_not_always_a_success(server: Receiver, kind: str, answer: str, error: str) -> None:
+    here = world(server, kind)
+    server.reply = lambda _: web.Response(text=answer)
+    with pytest.raises(NotSent, match=error):
+        await sent(server, here)

@@ -1,4 +1,4 @@
-"""Incidents at PagerDuty and Opsgenie, which keep them as the real ones do."""
+"""Incidents at paging services, which keep them as the real ones do."""
 
 from __future__ import annotations
 
@@ -6,13 +6,14 @@ import json
 from collections.abc import Iterator
 from itertools import count
 from typing import Any
+from urllib.parse import urlsplit
 
 import pytest
 from aiohttp import web
 from msgspec.structs import replace
 
 from dkronpy.model.notification import Flapping, Occasion, Problem, Subject
-from dkronpy.notify.kinds import opsgenie, pagerduty
+from dkronpy.notify.kinds import jsm, opsgenie, pagerduty
 from tests.support.notifying import DUE, NOW, World, failed, notification
 from tests.support.receiver import Received, Receiver, receiver
 from tests.support.services import KEY, Pager, strictly
@@ -25,6 +26,8 @@ CHANNELS = {
     "opsgenie": {"opsgenie": {"key": KEY, "server": "eu"}},
     "pagerduty by Apprise": {"apprise": f"pagerduty://{KEY}@unused?dedup=all"},
     "opsgenie by Apprise": {"apprise": f"opsgenie://{KEY}?alias=all"},
+    "jsm": {"jsm": KEY},
+    "jsm by Apprise": {"apprise": f"jira://{KEY}?region=eu"},
 }
 
 
@@ -47,9 +50,9 @@ class OnCall:
 def server(monkeypatch: pytest.MonkeyPatch) -> Iterator[Receiver]:
     """It stands in for every region."""
     with receiver() as running:
-        for regions in (pagerduty.REGIONS, opsgenie.REGIONS):
-            for region in regions:
-                monkeypatch.setitem(regions, region, running.url)
+        for regions in (pagerduty.REGIONS, opsgenie.REGIONS, jsm.REGIONS):
+            for region, url in regions.items():
+                monkeypatch.setitem(regions, region, running.url + urlsplit(url).path)
         yield running
 
 
@@ -168,6 +171,19 @@ async def test_opsgenie_closes_an_alert_before_it_gets_the_next(server: Receiver
     assert [*ops.pager.open] == [BACKUP]
 
 
+async def test_a_test_fails_if_the_accepted_request_makes_no_alert(server: Receiver) -> None:
+    ops, outcome = OnCall(server, "jsm"), {"data": {"isSuccess": False, "status": "Ignored"}}
+    server.reply = lambda request: web.json_response(outcome) if request.method == "GET" else ops.service(request)
+    error = (await ops.world.messenger.attempt("id", notification(failed("test", problem=Problem.TEST)))).error
+    assert error.startswith("Jira Service Management took the request, but made no alert")
+    assert error.endswith(": Ignored")
+
+
+async def test_an_incident_says_whom_it_was_meant_for(ops: OnCall) -> None:
+    await ops.tell(failed("backup", instead_of="dba", undelivered="there is no channel dba"), failed("own"))
+    assert [key for key, body in ops.pager.open.items() if "there is no channel dba" in json.dumps(body)] == [BACKUP]
+
+
 async def test_an_error_has_no_key(ops: OnCall) -> None:
     ops.server.reply, ops.server.status, ops.server.answer = None, 401, f"{KEY} is not valid"
     error = (await ops.world.messenger.attempt("id", notification(failed("backup")))).error
@@ -175,7 +191,8 @@ async def test_an_error_has_no_key(ops: OnCall) -> None:
 
 
 @pytest.mark.parametrize(
-    ("kind", "path"), [("pagerduty", "/"), ("pagerduty", "/v2/enqueue"), ("opsgenie", "/v2/alerts")]
+    ("kind", "path"),
+    [("pagerduty", "/"), ("pagerduty", "/v2/enqueue"), ("opsgenie", "/v2/alerts"), ("jsm", "/jsm/ops/integration/")],
 )
 async def test_a_server_of_ones_own(server: Receiver, kind: str, path: str) -> None:
     with receiver() as own:

@@ -29,6 +29,7 @@ CHANNELS: tuple[tuple[dict[str, Any], str], ...] = (
     ({"ntfy": {"url": "https://ntfy.sh/T0KEN", "token": "tk_T0KEN"}}, "https://ntfy.sh"),
     ({"pagerduty": "T0KEN".ljust(32, "0")}, "PagerDuty"),
     ({"opsgenie": {"key": "T0KEN", "server": "eu"}}, "Opsgenie"),
+    ({"jsm": {"key": "T0KEN"}}, "Jira Service Management"),
 )
 
 
@@ -78,6 +79,8 @@ def test_the_dashboard_has_the_kinds() -> None:
         ({"ntfy": "https://T0KEN.example.com"}, r"ntfy\.url.*does not end with a topic"),
         ({"ntfy": {"url": "https://ntfy.sh/a", "token": "Bearer T0KEN"}}, r"ntfy\.token.*tk_"),
         ({"pagerduty": "T0KEN"}, r"pagerduty\.key.*32 characters"),
+        ({"jsm": {"key": "a", "server": "eu"}}, r"jsm\.server.*write https://host"),
+        ({"jsm": "a", "receives": "some"}, r"receives.*urgent.*all"),
         ({"opsgenie": "https://example.com/T0KEN"}, r"opsgenie\.key.*not an API key"),
         ({"opsgenie": {"key": "a", "server": "europe"}}, r"opsgenie\.server.*us, eu or https://host"),
         ({"opsgenie": {"key": "a", "server": "https://u:T0KEN@example.com"}}, r"opsgenie\.server.*has a login"),

@@ -29,10 +29,14 @@ export const KINDS = {
     {"path": "pagerduty.key", "label": "Integration key", "help": "an Events API v2 integration of PagerDuty", "type": "text", "secret": true},
     {"path": "pagerduty.server", "label": "Server", "help": "us, eu or a URL", "type": "text", "default": "us"},
   ] },
+  jsm: { title: "Jira Service Management", offer: "Jira Service Management", inputs: [
+    {"path": "jsm.key", "label": "API key", "help": "an API integration of Jira Service Management", "type": "text", "secret": true},
+    {"path": "jsm.server", "label": "Server", "help": "a URL", "type": "text", "default": "https://api.atlassian.com/jsm/ops/integration"},
+  ] },
   opsgenie: { title: "Opsgenie", offer: "Opsgenie", inputs: [
     {"path": "opsgenie.key", "label": "API key", "help": "an API integration of Opsgenie", "type": "text", "secret": true},
     {"path": "opsgenie.server", "label": "Server", "help": "us, eu or a URL", "type": "text", "default": "us"},
-  ] },
+  ], notice: "Opsgenie’s API ends on 5 April 2027: switch to its successor, Jira Service Management (jsm)" },
   alertmanager: { title: "Alertmanager", offer: "Alertmanager", inputs: [
     {"path": "alertmanager", "label": "URL", "help": "an Alertmanager, such as http://alertmanager:9093", "type": "url", "secret": true},
   ] },
