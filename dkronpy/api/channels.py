@@ -31,7 +31,7 @@ from dkronpy.notify.http import NotSent
 from dkronpy.notify.kinds import Letter, courier_of
 from dkronpy.notify.owners import lender
 from dkronpy.notify.writing import write
-from dkronpy.planning.oncall.recipients import selects
+from dkronpy.planning.oncall.recipients import cluster_recipients, selects
 
 # ---- Why channels can't send, as far as that is known without sending.
 
@@ -57,7 +57,8 @@ def channel_faults(mirror: Mirror, channels: Channels, settings: Settings) -> li
 
 async def _unused(channels: Mapping[str, Channel], mirror: Mirror, settings: Settings) -> dict[str, str]:
     """Return why nothing is reported to a channel, and the fix, for those of the channels to which that applies."""
-    left = {name: channel for name, channel in channels.items() if not (channel.default or channel.cluster)}
+    alarmed = set(cluster_recipients(channels, urgent=True))
+    left = {name: channel for name, channel in channels.items() if name not in alarmed}
     for_owners = lender(mirror.channels, settings)
 
     def use(names: Sequence[str]) -> None:

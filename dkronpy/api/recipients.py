@@ -27,7 +27,6 @@ from dkronpy.model.fields import validated
 from dkronpy.model.job import Job
 from dkronpy.model.notification import (
     OWNER,
-    Escalation,
     Event,
     Notify,
     Urgency,
@@ -35,7 +34,7 @@ from dkronpy.model.notification import (
 from dkronpy.notify.http import NotSent
 from dkronpy.notify.message import span
 from dkronpy.notify.owners import owner_channel
-from dkronpy.planning.oncall.recipients import recipients, selects
+from dkronpy.planning.oncall.recipients import defaults, missing, reachable, recipients, selects
 from dkronpy.reports.receivers import CRONITOR, MAIL, WEB_HOOK, told_at_end
 
 MAX_JOBS: Final = 200
@@ -47,7 +46,7 @@ _EVENTS: Final = {
     Event.UNUSUAL: "when a run looks unusual",
 }
 _REPORTS: Final = {MAIL: "the owner by mail", WEB_HOOK: "a web hook", CRONITOR: "Cronitor"}
-_Chooser = Literal["job", "rule", "default"]
+_Chooser = Literal["job", "rule", "default", "receives"]
 
 
 class RecipientShape(msgspec.Struct, frozen=True):
@@ -68,7 +67,8 @@ class RecipientsShape(msgspec.Struct, frozen=True):
     description: str
     """In words, such as `ops and the owner, when it fails and when it works again`."""
     chosen_by: _Chooser
-    """What chose the channels: the job's `notify.to`, a rule of a channel, or `default`."""
+    """What chose the channels: the job's `notify.to`, a rule of a channel, or `default`. With `receives`, it only has
+    those that receive all jobs of its level."""
     recipients: list[RecipientShape]
     reports: list[Annotated[str, one_of(*_REPORTS)]]
     """What the servers' settings send after every run."""
@@ -126,7 +126,7 @@ class RecipientRoutes:
 
     def _channels(self, request: web.Request, draft: Job | None = None) -> _Channels:
         """Of a hidden channel, the caller only learns that it hears of their job. So a `draft` only reaches one that is
-        a default channel, or that hears of the stored job."""
+        a default channel, that receives all jobs of a level, or that hears of the stored job."""
         visibility = self._context.visibility(request)
         surroundings = self._context.surroundings_of(visibility)
         records = dict(sorted((name, stored.value) for name, stored in self._services.mirror.channels.items()))
@@ -137,7 +137,7 @@ class RecipientRoutes:
             channels = {
                 name: channel
                 for name, channel in channels.items()
-                if surroundings.sees_channel(name) or channel.default or name in told
+                if surroundings.sees_channel(name) or channel.default or channel.receives or name in told
             }
         shapes = {name: self._recipient(name, records[name], seen=surroundings.sees_channel(name)) for name in channels}
         return _Channels(channels, shapes)
@@ -158,7 +158,7 @@ class RecipientRoutes:
             for name in names
         ]
         reports = list(told_at_end(self._services.settings(), job))
-        return RecipientsShape(_description(job, channels, names, reports), _chosen_by(job, channels), told, reports)
+        return RecipientsShape(_description(job, channels, told, reports), _chosen_by(job, channels), told, reports)
 
     def _owner_fault(self, job: Job) -> str:
         """Return why the job's owner can't get mail; an empty text if nothing speaks against it."""
@@ -175,11 +175,16 @@ class RecipientRoutes:
 def _chosen_by(job: Job, channels: Mapping[str, Channel]) -> _Chooser:
     if job.notify.to is not None:
         return "job"
-    return "rule" if any(selects(rule, job) for channel in channels.values() for rule in channel.rules) else "default"
+    if any(selects(rule, job) for channel in channels.values() for rule in channel.rules):
+        return "rule"
+    return "receives" if not defaults(channels) and recipients(job, channels) else "default"
 
 
-def _description(job: Job, channels: Mapping[str, Channel], told: Sequence[str], reports: Sequence[str]) -> str:
+def _description(
+    job: Job, channels: Mapping[str, Channel], shapes: Sequence[RecipientShape], reports: Sequence[str]
+) -> str:
     """Say in one line who is told, and of what."""
+    told = [shape.channel for shape in shapes]
     parts: list[str] = []
     if told:
         events = _EVENTS | {Event.FAILURE: _failure(job.notify)}
@@ -188,7 +193,13 @@ def _description(job: Job, channels: Mapping[str, Channel], told: Sequence[str],
         parts.append(f"{_people(told)}{urgently}, {when}")
     if told and Event.FAILURE in job.notify.on:
         escalations = (job.notify.escalate, *(channels[name].escalate for name in told if name != OWNER))
-        parts += map(_escalation, sorted(dict.fromkeys(filter(None, escalations)), key=lambda one: one.after))
+        parts += (
+            f"{_people(others)}, if nobody takes the failure within {span(escalation.after)}"
+            for escalation in sorted(dict.fromkeys(filter(None, escalations)), key=lambda one: one.after)
+            if (others := reachable(job, escalation.to, channels))
+        )
+    if told:
+        parts += _stand_ins(job, channels, [shape.channel for shape in shapes if shape.fault])
     if reports:
         parts.append(f"{_listed([_REPORTS[report] for report in reports])}, after every run")
     return "; ".join(parts) or f"nobody: {_listed(list(_reasons(job, channels)))}"
@@ -200,8 +211,15 @@ def _failure(notify: Notify) -> str:
     return f"when it has been broken for {span(notify.patience)}" if notify.patience else _EVENTS[Event.FAILURE]
 
 
-def _escalation(escalation: Escalation) -> str:
-    return f"{_people(escalation.to)}, if nobody takes the failure within {span(escalation.after)}"
+def _stand_ins(job: Job, channels: Mapping[str, Channel], faulty: Sequence[str]) -> Iterator[str]:
+    """Say which of the job's receivers can't be told, and who is told in their place."""
+    reasons = [*missing(job, job.notify.channels, channels).values()]
+    others = [name for name in defaults(channels) if name not in faulty]
+    if faulty and others:
+        reasons.append(f"{_people(faulty)} can't be reached")
+    if reasons:
+        instead = f", so {_people(others)} {'stands' if len(others) == 1 else 'stand'} in" if others else ""
+        yield _listed(reasons) + instead
 
 
 def _people(channels: Sequence[str]) -> str:
@@ -218,8 +236,7 @@ def _reasons(job: Job, channels: Mapping[str, Channel]) -> Iterator[str]:
     elif not names:
         yield "notifications are off for this job"
     else:
-        for name in names:
-            yield "the job has no owner_email" if name == OWNER else f"there is no channel {name}"
+        yield from missing(job, names, channels).values()
 
 
 def _listed(words: Sequence[str]) -> str:

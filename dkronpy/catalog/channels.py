@@ -10,6 +10,7 @@ import msgspec
 from dkronpy.catalog.keys import RecordKind
 from dkronpy.catalog.secrets import NOT_SEALED, OLD_KEY, NoKey, SealedRecords, Unusable
 from dkronpy.catalog.writing import HasDependents, first_names
+from dkronpy.model.access import fits
 from dkronpy.model.activity import ObjectKind
 from dkronpy.model.channel import Channel, ChannelRecord, notifier_problems
 from dkronpy.model.channel_secrets import (
@@ -130,7 +131,7 @@ class Channels(SealedRecords[ChannelRecord]):
             raise SpecError([(field, NOT_OPENED) for field in kept])
         stored = stored or {}
         channel = _checked(with_secrets(data, {field: stored[field] for field in kept}))
-        if errors := [*self._escalation_errors(name, channel)]:
+        if errors := [*self._escalation_errors(name, channel), *self._team_errors(name, channel, old)]:
             raise SpecError(errors)
         check(channel)
         public, secrets = split_secrets(channel)
@@ -155,6 +156,14 @@ class Channels(SealedRecords[ChannelRecord]):
                 yield f"escalate.to.{index}", "is this channel, which has been told already: name another one"
             elif other != OWNER and other not in self._mirror.channels:
                 yield f"escalate.to.{index}", no_channel(other)
+
+    def _team_errors(self, name: str, channel: Channel, old: ChannelRecord | None) -> Iterator[tuple[str, str]]:
+        """A channel that is older than the role may keep its setting, so that it can still be edited."""
+        if channel.receives is None or (old is not None and old.channel.receives is channel.receives):
+            return
+        if roles := sorted(role for role, stored in self._mirror.roles.items() if fits(name, stored.value.claims)):
+            fix = "select the team's jobs with a rule, or use a channel whose name fits no role's jobs"
+            yield "receives", f"would send the jobs of all teams to a channel of role {roles[0]!r}: {fix}"
 
     async def delete(self, name: str, *, by: str) -> ChannelRecord | None:
         """Delete a channel and return it as it was; None if there is none. Raises HasDependents if jobs or other

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 _INPUTS: Final = {entered.path: (name, entered) for name, kind in KINDS.items() for entered in kind.inputs}
 """What users enter for any kind, with the name of that kind, by field."""
-_COMMON: Final = ("description", "default", "cluster", "quiet", "limit")
+_COMMON: Final = ("description", "default", "cluster", "receives", "quiet", "limit")
 """The other fields that options set. Each option stores its value under the name of its field."""
 _TYPES: Final[dict[str, tuple[str, dict[str, Any]]]] = {
     "number": ("", {"type": count}),
@@ -38,10 +38,12 @@ _TYPES: Final[dict[str, tuple[str, dict[str, Any]]]] = {
 }
 """What the help says about the options for a type of input, and how they are parsed."""
 _SHOWN: Final[dict[str, Callable[[Any], str]]] = {"items": ", ".join, "pairs": pairs, "options": pairs}
+_RECEIVES: Final = {"urgent": "urgent jobs and alarms", "all": "all jobs and the cluster"}
 _RULE: Final = {"job": "jobs", "tag": "tags", "metadata": "metadata", "group": "groups", "owner": "owner"}
 """Options that make up a rule, and its fields."""
 _EMPTY: Final[dict[str, tuple[str, Any]]] = {
     "rules": ("rules", []),
+    "receives": ("receives", None),
     "quiet": ("quiet", []),
     "escalate": ("escalate", None),
     **{
@@ -81,6 +83,7 @@ def add_commands(commands: Subcommands) -> None:
         more=_MORE,
         examples=[
             "dkron channel set ops --slack @slack.url --default",
+            "dkron channel set pager --pagerduty @pagerduty.key --receives urgent",
             "dkron channel set ops --quiet '22:00-07:00 Europe/Berlin' --escalate-to boss",
             "dkron channel set dba --mail dba@example.com --host smtp.example.com --job 'db-*'",
             "dkron channel set dba --username dkron --password @smtp.password",
@@ -98,11 +101,14 @@ def add_commands(commands: Subcommands) -> None:
 def _add_fields(change: ArgumentParser) -> None:
     targets = change.add_argument_group("where to").add_mutually_exclusive_group()
     for kind in KINDS.values():
-        _add_input(targets, kind.inputs[0])
+        _add_input(targets, kind.inputs[0], kind.notice)
         group = change.add_argument_group(f"with {kind.inputs[0].flag}")
         for entered in kind.inputs[1:]:
             _add_input(group, entered)
     jobs = change.add_argument_group("which jobs")
+    jobs.add_argument(
+        "--receives", choices=[*_RECEIVES], help="these jobs and alarms, also if they have other channels"
+    )
     jobs.add_argument(
         "--default",
         action=BooleanOptionalAction,
@@ -131,13 +137,14 @@ def _add_fields(change: ArgumentParser) -> None:
     change.add_argument("--clear", action="append", default=[], choices=[*_EMPTY], help="repeatable")
 
 
-def _add_input(group: _ActionsContainer, entered: ChannelInput) -> None:
+def _add_input(group: _ActionsContainer, entered: ChannelInput, notice: str = "") -> None:
     remark, parsing = _TYPES.get(entered.type, ("", {}))
     about = (
         entered.help,
         entered.default and f"default: {entered.default}",
         "secret" if entered.secret else "",
         remark,
+        notice,
     )
     group.add_argument(
         entered.flag,
@@ -171,8 +178,11 @@ _LISTING = Listing(
         Column("FAULT", lambda channel: "can't send" if channel["fault"] else "", rank=1, style="red"),
         Column("DESCRIPTION", lambda channel: channel["description"], rank=2),
     ),
-    ("name", "type", "target", "default", "cluster", "rules", "quiet", "limit", "fault", "description", "unused"),
-)
+    (
+        "name", "type", "target", "default", "cluster", "rules", "quiet", "limit", "fault", "description", "unused",
+        "receives",
+    ),
+)  # fmt: skip
 
 
 def list_channels(context: Context, _arguments: Namespace) -> Exit:
@@ -180,13 +190,20 @@ def list_channels(context: Context, _arguments: Namespace) -> Exit:
     empty = "No channels. Create one: dkron channel set ops --slack URL --default (--help has mail and other services)"
     context.output.rows(channels, _LISTING, empty)
     for channel in channels if context.output.form is Format.PRETTY else ():
-        _note_unused(context, channel)
+        _warn(context, channel)
     return Exit.OK
 
 
-def _note_unused(context: Context, channel: Channel) -> None:
+def _warn(context: Context, channel: Channel) -> None:
     if unused := channel.get("unused"):
         context.note(f"dkron: channel {channel['name']} is not used: {unused}")
+    if notice := _notice(channel):
+        context.note(f"dkron: channel {channel['name']}: {notice}")
+
+
+def _notice(channel: Channel) -> str:
+    kind = KINDS.get(channel["target"].removesuffix("://") if channel["type"] == "apprise" else channel["type"])
+    return "" if kind is None else kind.notice
 
 
 def show_channel(context: Context, arguments: Namespace) -> Exit:
@@ -207,6 +224,7 @@ def show_channel(context: Context, arguments: Namespace) -> Exit:
             Field("Changed", f"{show_time(channel['updated_at'])} by {channel['updated_by']}"),
             Field("Fault", channel["fault"], "red"),
             Field("Not used", channel.get("unused", ""), "yellow"),
+            Field("Notice", _notice(channel), "yellow"),
         ],
     )
     return Exit.OK
@@ -223,7 +241,11 @@ def _details(channel: Channel) -> Iterator[Field]:
 
 def _subjects(channel: Channel, separator: str = "; ") -> str:
     """Return what is reported to the channel."""
-    parts = ["all jobs without another channel" if channel["default"] else "", *map(_rule, channel["rules"])]
+    receives = channel.get("receives") or ""
+    if receives == "all":
+        return _RECEIVES[receives]
+    parts = [_RECEIVES.get(receives), "all jobs without another channel" if channel["default"] else ""]
+    parts += map(_rule, channel["rules"])
     parts.append("the cluster" if channel["default"] or channel["cluster"] else "")
     return separator.join(filter(None, parts)) or ("nothing" if channel.get("unused") else "jobs that name it")
 
@@ -253,15 +275,16 @@ def set_channel(context: Context, arguments: Namespace) -> Exit:
         context.note(f"dkron: channel {name} can't send yet: {saved['fault']}")
         said = f"Saved channel {name}."
     if first:
-        said += "\nAs the first channel, it is told about all jobs and the cluster. --no-default ends that."
+        role = "is also a default one" if arguments.receives else "is told about all jobs and the cluster"
+        said += f"\nAs the first channel, it {role}. --no-default ends that."
     context.output.done(saved, said)
-    _note_unused(context, saved)
+    _warn(context, saved)
     return Exit.OK
 
 
 def _is_for_everything(channel: dict[str, Any]) -> bool:
     """Whether a new channel is meant as a default one, if there is no other."""
-    selects = channel.keys() & {"default", "cluster", "rules"}
+    selects = channel.keys() & {"default", "cluster", "rules"} or channel.get("receives") == "urgent"
     return not selects and not any(channel.get(kind) for kind in _NEVER_IMPLIED)
 
 

@@ -118,6 +118,11 @@ class Role(Document, frozen=True, gc=False, omit_defaults=True):
         """Whether the role covers every job."""
         return not (self.jobs or self.owners or self.metadata)
 
+    @property
+    def claims(self) -> list[str]:
+        """The patterns of the names that belong to the role's team. One that fits every name claims none."""
+        return [pattern for pattern in self.jobs if pattern.strip("*")]
+
     def covers(self, name: str, job: Job | None) -> bool:
         """Whether the role covers the job of that name. Of a deleted job, only the name is known."""
         if self.jobs and not fits(name, self.jobs):

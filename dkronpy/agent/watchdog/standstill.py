@@ -21,6 +21,7 @@ from dkronpy.catalog.mirror import Mirror
 from dkronpy.model.notification import Alarm, Notification, Outage, Problem, Subject
 from dkronpy.model.units import SECOND
 from dkronpy.planning.oncall.outbox import Delivery
+from dkronpy.planning.oncall.recipients import cluster_recipients
 from dkronpy.store.contract import StoreError
 
 log = logging.getLogger(__name__)
@@ -156,10 +157,10 @@ class StandstillReporter:
     async def _tell(self, standstill: Standstill) -> None:
         """Send the message to every channel that has not got it yet."""
         channels = {name: record.value.channel for name, record in self._mirror.channels.items()}
-        wanted = {name for name, channel in channels.items() if channel.cluster or channel.default}
-        wanted -= self._sent | self._rejected
+        wanted = set(cluster_recipients(channels, urgent=True)) - self._sent - self._rejected
         now, fault = self._now(), standstill.fault
-        subject = Subject(ALARM, Outage(Problem.FAULT, self._since, now, detail=fault.text, title=fault.title))
+        outage = Outage(Problem.FAULT, self._since, now, detail=fault.text, title=fault.title)
+        subject = Subject(ALARM, outage, urgent=True)
         await asyncio.gather(*(self._tell_one(Notification(channel, now, (subject,))) for channel in sorted(wanted)))
 
     async def _tell_one(self, notification: Notification) -> None:

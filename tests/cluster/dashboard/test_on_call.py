@@ -115,6 +115,22 @@ def test_a_service_keeps_its_secret_when_the_channel_is_edited(
         assert key in f"{service.requests[0].text} {service.requests[0].headers.get('Authorization')}"
 
 
+def test_a_first_channel_for_urgent_jobs_is_no_default(dashboard: Dashboard, make_agent: Callable[..., Agent]) -> None:
+    browser, agent = dashboard.browser, make_agent().start()
+    with receiver() as service:
+        browser.open(f"http://{HOST}:{agent.port}/ui/#/channel?kind=opsgenie")
+        browser.shows("API ends on 5 April 2027")
+        browser.put("#field-opsgenie-server", service.url)
+        browser.put("#field-opsgenie-key", "key")
+        browser.click("#field-receives option", "urgent jobs")
+        check_looks(browser)
+        browser.click("button", "Save")
+        browser.shows("notify nobody, unless they are urgent.", "urgent jobs and alarms", "API ends on 5 April 2027")
+    channel = agent.get("/v1/channels/ops")
+    assert (channel["receives"], channel["default"]) == ("urgent", False)
+    browser.open("about:blank")
+
+
 def test_take_and_silence_a_failure_wherever_it_is_shown(on_call: Dashboard) -> None:
     browser = on_call.browser
     on_call.job("call-pay", schedule="@manually", tags=ONE)

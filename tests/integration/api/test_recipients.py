@@ -78,9 +78,38 @@ async def test_thresholds_levels_and_escalations(api: TestClient) -> None:
     ],
 )
 async def test_a_draft_says_why_nobody_is_told(api: TestClient, fields: dict[str, Any], reason: str) -> None:
-    await channel(api, "ops", default=True)
+    await channel(api, "ops")
     async with api.post("/v1/notifications/preview", json={"name": "No Good", "schedule": 7, **fields}) as response:
         assert (await response.json())["description"] == f"nobody: {reason}"
+
+
+async def test_urgent_jobs_go_to_the_pager_and_all_to_the_chat(api: TestClient) -> None:
+    await channel(api, "pager", receives="urgent")
+    await channel(api, "chat", receives="all")
+    assert [one["unused"] for one in await (await api.get("/v1/channels")).json()] == ["", ""]
+    await channel(api, "dba")
+    for name, notify, chosen_by, channels in (
+        ("a", {}, "receives", ["chat"]),
+        ("b", {"to": ["dba"], "level": "urgent"}, "job", ["dba", "chat", "pager"]),
+        ("c", {"to": [], "level": "urgent"}, "job", []),
+    ):
+        await create(api, name, notify=notify)
+        found = await told(api, name)
+        assert (found["chosen_by"], [one["channel"] for one in found["recipients"]]) == (chosen_by, channels)
+
+
+@pytest.mark.parametrize(
+    ("default", "to", "description"),
+    [
+        (True, ["gone"], "ops, when it fails; there is no channel gone, so ops stands in"),
+        (True, ["owner"], "the owner, when it fails; the owner can't be reached, so ops stands in"),
+        (False, ["ops", "gone"], "ops, when it fails; there is no channel gone"),
+    ],
+)
+async def test_default_channels_stand_in(api: TestClient, default: bool, to: list[str], description: str) -> None:
+    await channel(api, "ops", mail=None, webhook="https://example.com/", default=default)
+    async with api.post("/v1/notifications/preview", json={"notify": {"to": to, "on": ["failure"]}, **OWNED}) as answer:
+        assert (await answer.json())["description"] == description
 
 
 async def test_a_draft_must_have_valid_fields(api: TestClient) -> None:

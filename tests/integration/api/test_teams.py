@@ -64,6 +64,14 @@ TRESPASSES = [
 ]
 
 
+async def test_a_teams_channel_cannot_receive_the_jobs_of_all(signed_in: SignedIn, ann: Person) -> None:
+    wide = {"mail": "oncall-a@example.com", "receives": "urgent"}
+    assert (await ann.put("/v1/channels/pager", json=wide)).status == 403
+    async with signed_in.admin.put("/v1/channels/a-pager", json=wide) as response:
+        assert (response.status, (await response.json())["errors"][0]["field"]) == (400, "receives")
+    await put(signed_in, "channels/pager", **wide)
+
+
 @pytest.mark.parametrize(("fields", "field"), TRESPASSES)
 async def test_a_job_cannot_use_what_belongs_to_another_team(ann: Person, fields: dict[str, Any], field: str) -> None:
     assert await written(ann, **fields) == (403, [field])

@@ -14,7 +14,7 @@ from dkronpy.agent.watchdog.standstill import ALARM, LASTING, OVER, TAKE_OVER, S
 from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
-from dkronpy.model.channel import Channel, ChannelRecord
+from dkronpy.model.channel import Channel, ChannelRecord, Receives
 from dkronpy.model.notification import Alarm, Notification
 from dkronpy.planning.oncall.outbox import Delivery
 from dkronpy.store.contract import Put
@@ -107,7 +107,7 @@ async def world(tmp_path: Path) -> AsyncGenerator[World]:
     found = World(tmp_path)
     async with AsyncExitStack() as stack:
         store = MemoryStore(found.data)
-        channels = {"ops": Channel(cluster=True), "all": Channel(default=True), "web": Channel()}
+        channels = {"ops": Channel(receives=Receives.URGENT), "all": Channel(default=True), "web": Channel()}
         await store.open()
         await store.commit([], [Put(KEYS.channel(n), encode(ChannelRecord(c))) for n, c in channels.items()])
         await store.close()
@@ -123,6 +123,7 @@ async def test_one_server_sends_one_message_and_its_end(world: World) -> None:
     await world.pass_time(30 * MINUTE)
     assert [(by, notification.channel) for by, _, notification in world.messages] == [("s1", "all"), ("s1", "ops")]
     (subject,) = world.messages[0][2].subjects
+    assert subject.urgent
     assert (subject.outage.title, subject.outage.detail) == (DOWN.fault.title, DOWN.fault.text)
     ended = world.now()
     world.all_see(None)

@@ -66,6 +66,8 @@ def test_what_is_not_given_stays(dkron: Dkron, server: FakeServer) -> None:
         (("--slack", "https://a/"), [HOOK], None),
         (("--slack", "https://a/", "--job", "db-*"), [], None),
         (("--slack", "https://a/", "--no-default"), [], False),
+        (("--slack", "https://a/", "--receives", "urgent"), [], None),
+        (("--slack", "https://a/", "--receives", "all"), [], True),
         (("--webhook", "https://a/"), [], None),
     ],
 )
@@ -75,6 +77,19 @@ def test_the_first_service_is_told_about_everything(
     server.on("GET", "/v1/channels", others)
     assert set_channel(dkron, server, *options).get("default") is default
     assert ("--no-default ends that" in dkron("channel", "set", "ops", *options).out) is bool(default)
+
+
+def test_what_a_channel_receives(dkron: Dkron, server: FakeServer) -> None:
+    server.on("GET", "/v1/channels/ops", CHANNEL | {"receives": "urgent"})
+    assert "urgent jobs and alarms" in dkron("channel", "show", "ops", "--format", "pretty").out
+    assert set_channel(dkron, server, "--receives", "all")["receives"] == "all"
+    assert set_channel(dkron, server, "--clear", "receives").get("receives") is None
+
+
+@pytest.mark.parametrize(("type", "target"), [("opsgenie", "Opsgenie"), ("apprise", "opsgenie://")])
+def test_the_end_of_opsgenie_is_announced(dkron: Dkron, server: FakeServer, type: str, target: str) -> None:
+    server.on("GET", "/v1/channels", [CHANNEL | {"type": type, "target": target}])
+    assert "channel ops: Opsgenie's API ends on 5 April 2027" in dkron("channel", "list", "--format", "pretty").err
 
 
 def test_escalation(dkron: Dkron, server: FakeServer) -> None:

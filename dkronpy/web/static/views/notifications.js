@@ -61,12 +61,19 @@ function Channels({ channels }) {
       <td class="first"><span class="name">${channel.name}</span>${channel.description && html`<div class="muted small path">${channel.description}</div>`}</td>
       <td class="wide path">${KINDS[channel.type]?.title ?? channel.type} <span class="muted">${channel.target !== KINDS[channel.type]?.title && channel.target}</span>
         ${channel.fault && html`<div class="small tone-bad">${channel.fault}</div>`}
+        <${Notice} channel=${channel} />
         ${silencesOf('channels', channel.name).some(isTotal) && html`<${Silenced} />`}</td>
       <td class="wide"><${Scope} channel=${channel} />${channel.unused && html`<div class="small tone-warn sentence">${channel.unused}</div>`}</td>
       <td class="acts"><div class="row"><${SilenceButton} kind="channels" name=${channel.name} />
         ${may('edit-all') && html`<${Actions} name=${channel.name} />`}</div></td>
     </tr>`)}</tbody></table></div>
-    ${may('view-all') && !channels.some((channel) => channel.default) && html`<p class="pager"><span class="tone-warn">No channel is a default one. Jobs that neither name a channel nor match a rule notify nobody.</span></p>`}<//>`;
+    ${may('view-all') && !channels.some((channel) => channel.default || channel.receives === 'all') && html`<p class="pager"><span class="tone-warn">No channel is a default one. Jobs that neither name a channel nor match a rule notify nobody${channels.some((channel) => channel.receives) && ', unless they are urgent'}.</span></p>`}<//>`;
+}
+
+/** The warning about a channel's service, if there is one. */
+function Notice({ channel: { type, target } }) {
+  const { notice } = KINDS[type === 'apprise' ? target.replace('://', '') : type] ?? {};
+  return notice ? html`<div class="small tone-warn">${notice}.</div>` : null;
 }
 
 /** Whether a silence of a channel holds back all its messages now. */
@@ -81,8 +88,9 @@ function Silences() {
 }
 
 /** What a channel is told about. */
-function Scope({ channel: { default: normal, cluster, rules, escalate } }) {
-  const told = [
+function Scope({ channel: { default: normal, cluster, receives, rules, escalate } }) {
+  const told = receives === 'all' ? ['all jobs', 'the cluster'] : [
+    receives && 'urgent jobs and alarms',
     ...rules.map(inWords),
     normal && 'jobs without a channel of their own',
     (normal || cluster) && 'the cluster',

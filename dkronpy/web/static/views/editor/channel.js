@@ -18,6 +18,7 @@ import { Secret } from './secret.js';
 
 const BLANK = { name: '', description: '', cluster: false, rules: [], quiet: [], limit: 20 };
 const RULE = { jobs: [], tags: {}, metadata: {}, groups: [], owner: '' };
+const RECEIVES = { '': 'only what is chosen below', urgent: 'urgent jobs and alarms', all: 'all jobs and alarms' };
 const NONE = {};
 const HINTS = { items: 'One per line.', pairs: 'NAME=value, one per line.' };
 
@@ -51,7 +52,7 @@ function Form({ name, channel, chosen, others }) {
   const { save } = useSaving(form);
   const notifiers = useLoad((signal) => get('notifiers', {}, { signal }), []).data ?? [];
   const kinds = Object.entries(KINDS).filter(([one, { inputs }]) => inputs[0].type !== 'notifier' || notifiers.length || kind === one);
-  const { inputs = [] } = KINDS[kind] ?? {};
+  const { inputs = [], notice } = KINDS[kind] ?? {};
   useEffect(() => void (chosen && leadTo(inputs[0].path)), []);
   const kept = useRef({}); // what was entered for the other kinds
   const turn = (other) => {
@@ -62,6 +63,12 @@ function Form({ name, channel, chosen, others }) {
     setKind(other);
   };
   const has = (secret) => channel.type === kind && (draft.notifier ?? '') === (channel.notifier ?? '') && channel.secrets.includes(secret);
+  // A new channel may start as a default one, which would page people for every job.
+  const receive = (receives) => {
+    const implied = !name && channel.default && [receives, draft.receives].includes('urgent');
+    form.changeAll({ ...draft, receives: receives || null, default: implied ? receives !== 'urgent' : draft.default });
+    form.forget('receives');
+  };
   const submit = (event) => {
     event.preventDefault();
     if (!draft[kind] && !has(kind)) return form.refuse([{ field: kind, message: 'is missing' }]);
@@ -91,10 +98,13 @@ function Form({ name, channel, chosen, others }) {
             checked=${kind === one} onChange=${() => turn(one)} /><span>${offer}</span></label>`)}</fieldset>
         <div class="fields">
           ${inputs.map((input, place) => html`<${Entered} key=${input.path} form=${form} input=${input} first=${place === 0} has=${has} notifiers=${notifiers} />`)}
+          ${notice && html`<p class="field wide tone-warn" role="status">${notice}.</p>`}
         </div>
       <//>
       <${Card} title="Notified about">
         <div class="fields">
+          <${Field} form=${form} field=${{ path: 'receives', label: 'Receives', kind: 'choice', choices: RECEIVES, shown: draft.receives ?? '', write: receive, wide: true,
+            help: 'Urgent or all: also if the jobs have other channels.' }} />
           <${Field} form=${form} field=${{ path: 'default', label: 'All jobs that neither name channels nor match a rule, and the cluster', kind: 'flag' }} />
           <${Field} form=${form} field=${{ path: 'cluster', label: 'Faults of the cluster, even if it is not a default channel', kind: 'flag' }} />
         </div>
