@@ -24,8 +24,8 @@ _ABOUT: Final = "check a job's last result and its age, or the cluster, as a Nag
 _MORE: Final = """\
 Exit codes are those of Nagios plugins:
   0 ok        the newest run succeeded
-  1 warning   it failed on some of its nodes
-  2 critical  it failed, or all runs so far were missed
+  1 warning   it failed on some of its nodes, or a run is late, long or unusual
+  2 critical  it failed, a fire did not run, or the job waits for a broken one
   3 unknown   the job has not run, or the server does not answer
 A job with exit_codes: nagios reports its own result, or unknown if a run has
 been missed since. Ages count from the end of the newest run. A shadow is ok.
@@ -39,6 +39,13 @@ _BY_STATUS: Final = {
     "success": CheckStatus.OK,
     "failed": CheckStatus.CRITICAL,
     "partially_failed": CheckStatus.WARNING,
+}
+_BY_PROBLEM: Final = {
+    "failed": (CheckStatus.CRITICAL, "a run has failed"),
+    "missed": (CheckStatus.CRITICAL, "a fire did not run"),
+    "late": (CheckStatus.WARNING, "a run is late"),
+    "long": (CheckStatus.WARNING, "a run takes too long"),
+    "unusual": (CheckStatus.WARNING, "a run looks unusual"),
 }
 _ENDED: Final = "success,failed,timed_out,killed,lost"
 _CLUSTER: Final = "cluster"
@@ -125,10 +132,20 @@ def _check_job(context: Context, arguments: argparse.Namespace) -> int:
         return _report(context, CheckStatus.OK, job["name"], f"is a shadow, so it does not run here{cluster}")
     if newest is None:
         missed = job.get("missed_count", 0)
-        status = CheckStatus.CRITICAL if missed else CheckStatus.UNKNOWN
-        message = f"has not run{f': {missed} runs missed' if missed else ''}{cluster}"
+        trouble, why = (CheckStatus.CRITICAL, f": {missed} runs missed") if missed else _trouble(job)
+        status, message = trouble if why else CheckStatus.UNKNOWN, f"has not run{why}{cluster}"
         return _report(context, status, job["name"], message)
     return _report_run(context, job, newest, arguments, cluster)
+
+
+def _trouble(job: Job) -> tuple[CheckStatus, str]:
+    """Return what is wrong with the job whatever its newest run says, and a remark that follows other words."""
+    if blockers := job.get("blocked_by"):
+        return CheckStatus.CRITICAL, f", blocked by {plain(', '.join(blockers))}"
+    if outage := job.get("outage"):
+        status, words = _BY_PROBLEM.get(outage["problem"], (CheckStatus.WARNING, "it is broken"))
+        return status, f", {words}"
+    return CheckStatus.OK, ""
 
 
 def _report_run(context: Context, job: Job, newest: Execution, arguments: argparse.Namespace, cluster: str) -> int:
@@ -140,6 +157,11 @@ def _report_run(context: Context, job: Job, newest: Execution, arguments: argpar
     overdue = missed is not None and datetime.fromisoformat(missed) > finished
     if overdue and job.get("check"):  # the job keeps the result of its last run
         found = worst((found, CheckStatus.UNKNOWN))
+    since = ", a run was missed since" if overdue else ""
+    trouble, why = _trouble(job)
+    if why and (found is CheckStatus.OK or job.get("blocked_by")):  # otherwise the result says more than the outage
+        outdated = job.get("check") and trouble is CheckStatus.CRITICAL
+        found, since = worst((found, CheckStatus.UNKNOWN if outdated else trouble)), why
     ages = [
         status
         for status, limit in ((CheckStatus.WARNING, arguments.warning), (CheckStatus.CRITICAL, arguments.critical))
@@ -150,7 +172,6 @@ def _report_run(context: Context, job: Job, newest: Execution, arguments: argpar
     first, _, rest = newest["output"].replace("\r", "").partition("\n")
     text, _, figures = first.partition("|")
     shown = f": {plain(text.strip())}" if job.get("check") and text.strip() else ""
-    since = ", a run was missed since" if overdue else ""
     message = f"{newest['state']} {show_span(age)} ago{late}{since}{off}{shown}{cluster}"
     data = _performance_data(newest, age, arguments, figures)
     return _report(context, worst((found, *ages)), job["name"], message, data, rest)

@@ -138,3 +138,28 @@ def test_check_dkron(dkron: Dkron, server: FakeServer, capsys: pytest.CaptureFix
     assert check.main(["backup", "--warning", "soon"]) == 3
     assert "soon" in capsys.readouterr().err
     assert check.main(["--help"]) == 0
+
+
+@pytest.mark.parametrize(
+    ("fields", "code", "remark"),
+    [
+        ({"blocked_by": ["load"]}, 2, ", blocked by load"),
+        ({"blocked_by": ["load"], "status": "partially_failed"}, 2, ", blocked by load"),
+        ({"blocked_by": ["load"], "check": "ok"}, 3, ", blocked by load"),
+        ({"outage": {"problem": "missed"}}, 2, ", a fire did not run"),
+        ({"outage": {"problem": "long"}}, 1, ", a run takes too long"),
+        ({"outage": {"problem": "failed"}, "status": "partially_failed"}, 1, " |"),
+    ],
+)
+def test_a_success_does_not_hide_later_trouble(
+    dkron: Dkron, server: FakeServer, fields: dict[str, Any], code: int, remark: str
+) -> None:
+    tell(server, {"status": "success", **fields}, make_execution("backup", RUN))
+    result = dkron("check", "backup")
+    assert result.code == code
+    assert f"success 59m ago{remark}" in result.out
+
+
+def test_a_job_that_has_lost_its_only_fire(dkron: Dkron, server: FakeServer) -> None:
+    tell(server, {"outage": {"problem": "missed"}})
+    assert dkron("check", "backup").out == "CRITICAL - backup: has not run, a fire did not run\n"
