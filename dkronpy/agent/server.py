@@ -418,6 +418,7 @@ class Server:
             failing_members=self._failing_members,
             inquiry=Inquiry(self._settings().node_name, self._known, report, self._ask_for_faults),
             now=self._cluster_time,
+            running_twice=self._catalog.comparisons.running_twice,
         )
         return Watchdog(surroundings, self._catalog.alarms, self._messenger.attempt, broadcast)
 
@@ -432,6 +433,7 @@ class Server:
         missing: list[str] = [] if self.mirror.dormant else [text for text in self._missing() if text not in unshared]
         return {
             "activity-log": self._archive_faults(),
+            "dkron": self._successor.faults(),
             "etcd": [] if self.replication is None else [*filter(None, self.replication.here.warnings.values())],
             "job-dir": self._directory_faults(),
             "missing": missing,

@@ -192,13 +192,15 @@ class Successor:
                 "imports them"
             )
 
+    def faults(self) -> list[str]:
+        """Return a message if nodes have not moved from Dkron. Jobs that also have other nodes don't report that."""
+        if remaining := sorted(member.name for member in self._members() if member.alive and _is_dkron(member)):
+            return [f"Dkron still runs on {first_names(remaining)}: these nodes get no jobs until you replace it"]
+        return []
+
     def warnings(self) -> list[str]:
         """Return warnings about jobs and nodes that have not moved from Dkron."""
-        warnings = []
-        if remaining := sorted(member.name for member in self._members() if member.alive and _is_dkron(member)):
-            warnings.append(
-                f"Dkron still runs on {first_names(remaining)}: these nodes get no jobs until you replace it"
-            )
+        warnings = self.faults()
         if self._wanted and not self._has_data and not self._mirror.jobs and (elsewhere := self._elsewhere()):
             warnings.append(f"this server has no jobs, and Dkron's are in {elsewhere}")
         if self._has_data and (leftover := self._leftover()) and is_data_dir(self._raft.parent):

@@ -13,6 +13,7 @@ from dkronpy.catalog.keys import encode
 from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.moves import move_of, moving_jobs
 from dkronpy.catalog.writing import Writer, guard
+from dkronpy.comparing.doubling import runs_twice
 from dkronpy.comparing.folding import admit, fold, fold_results, is_news, needed_since, resumes_at
 from dkronpy.comparing.results import OwnResults
 from dkronpy.comparing.terms import Terms, own_fires
@@ -69,6 +70,16 @@ class Comparisons(Writer):
         moves = {job.name: move for job, move in moving_jobs(self._mirror) if not job.parents}
         records = await self.records() if moves else {}
         return {name: needed_since(records[name]) if name in records else move.since for name, move in moves.items()}
+
+    def running_twice(self) -> list[str]:
+        """Return the jobs that were taken, but that their old schedulers run as well. This goes by the records as they
+        were last read or written, so it is only current on the leader."""
+        now = self._now()
+        return [
+            job.name
+            for job, move in moving_jobs(self._mirror)
+            if (record := self._current(job.name)) is not None and runs_twice(job, move, record, now)
+        ]
 
     async def add(self, observations: Iterable[Observation], *, copied: bool = False) -> None:
         """Fold observations into their jobs' records. They may overlap, and may repeat earlier ones. `copied` ones come

@@ -69,6 +69,8 @@ class Observer:
         """The nodes that have yet to answer."""
         self._seen: list[tuple[Subject, Observation]] = []
         """What is not stored yet."""
+        self._has_read = False
+        """Whether the records of earlier leaders are known."""
         self._failures = FirstFailure(log)
 
     async def refresh(self) -> str:
@@ -123,7 +125,12 @@ class Observer:
     async def _subjects(self) -> dict[str, list[Subject]]:
         """Return what to ask each node. Note a problem for the jobs that have none."""
         now, by_node = self._now(), dict[str, list[Subject]]()
-        watched = [(job, move) for job, move in moving_jobs(self._mirror) if is_watched(job, move, now)]
+        if self._mirror.moves and not self._has_read:
+            await self._comparisons.records()
+            self._has_read = True
+        twice = {*self._comparisons.running_twice()}  # their alarm must not end just because nobody looks any more
+        moving = moving_jobs(self._mirror)
+        watched = [(job, move) for job, move in moving if is_watched(job, move, now) or job.name in twice]
         if not watched:
             return by_node
         since, members = await self._comparisons.wanted_since(), self._members()

@@ -109,6 +109,24 @@ def test_each_fire_runs_once_although_the_leader_dies_in_both_switches(
         assert [side for side, _ in groupby(side for _, side in ledger(name))] == ["old", "new", "old"]
 
 
+@pytest.mark.parametrize("to_its_end", [False, pytest.param(True, marks=pytest.mark.full)])
+def test_a_job_that_runs_on_both_sides_raises_an_alarm(make_agent: Callable[..., Agent], to_its_end: bool) -> None:
+    def alarms() -> list[str]:
+        new.call("POST", "/v1/comparisons/refresh")
+        return [alarm["text"] for alarm in new.get("/v1/overview")["alarms"] if alarm["name"] == "twice"]
+
+    old, new = make_agent("old").start(), make_agent("new").start()
+    old.job("tick", "true", schedule="*/2 * * * * *")
+    dkron(new, "import", "dkron", f"http://{HOST}:{old.port}", "--shadow")
+    dkron(new, "take", "tick")
+    old.change("tick", disabled=False)
+    (text,) = until(alarms, 180, "the alarm is raised")
+    assert "taken from it: tick." in text
+    if to_its_end:
+        old.change("tick", disabled=True)
+        until(lambda: not alarms(), 240, "the alarm ends")
+
+
 def test_a_cluster_is_not_its_own_old_scheduler(agent: Agent) -> None:
     agent.job("report", "true", schedule="@yearly", shadow=True)
     counterpart = {"scheduler": "dkron", "name": "report", "place": f"http://{HOST}:{agent.port}"}

@@ -162,13 +162,15 @@ LASTING: Final = 300.0
 HISTORY_AWAY: Final = 120.0
 OUT_OF_TOUCH: Final = 60.0
 STUCK: Final = 120.0
+FIRST_LOOK: Final = 10.0
+"""Seconds within which a new leader has read the comparisons with the old schedulers."""
 DEFERRED: Final = 900.0
 """Mail servers may defer the first message of a new sender for some minutes."""
 LONG_PAUSE: Final = 86400 * SECOND
 
 _NAMED: Final = 5
 """How many jobs or owners a message names."""
-_NAMED_UNTAGGED: Final = 20
+_NAMED_DOUBLED: Final = 20
 _UNHEARD: Final = (
     "Until that is repaired, some people may not hear of jobs that fail. Messages that wait are sent within 5 minutes "
     "after the repair."
@@ -177,7 +179,7 @@ _UNHEARD: Final = (
 STORE: Final = "store"
 """The alarm about members of the store."""
 OF_LEADER: Final = frozenset(
-    {"channel", "history", "node", "node-clock", "pause", "server", "standby", "starts", "switch", UNTAGGED}
+    {"channel", "history", "node", "node-clock", "pause", "server", "standby", "starts", "switch", "twice", UNTAGGED}
 )
 """The kinds of alarms that only the leader raises."""
 
@@ -263,6 +265,18 @@ def switch_faults(moves: Iterable[tuple[Job, Move]]) -> dict[str, Fault]:
     return {"switch": Fault("Jobs are stuck between two schedulers.", details, STUCK, live=True)}
 
 
+def doubled_jobs(names: Sequence[str]) -> Fault:
+    """Return the fault that the old schedulers still run these jobs, which were taken from them."""
+    return Fault(
+        "Jobs run twice: here and at their old scheduler.",
+        f"It runs these again, although they were taken from it: {some(names, _NAMED_DOUBLED)}. Stop them there, and "
+        "in any tool that writes its configuration. This ends when a later fire has run only here. "
+        f"To see where and when: dkron compare {names[0]}",
+        FIRST_LOOK,
+        live=True,
+    )
+
+
 def failing_channels(notifications: Iterable[Notification], changed: Mapping[str, int], now: int) -> dict[str, Fault]:
     """Return a fault for each channel with a message that is tried again, unless a newer one has arrived. One that was
     rejected counts for a day, or until its channel is `changed` (ns) or deleted. What was given up otherwise doesn't
@@ -319,7 +333,7 @@ def multiplied_jobs(names: Sequence[str]) -> Fault:
     """Return the fault that these jobs, which were made for a single node, run on several."""
     return Fault(
         "Jobs without tags now run more than once.",
-        f"The cluster has grown from one node, and every node runs them: {some(names, _NAMED_UNTAGGED)}. "
+        f"The cluster has grown from one node, and every node runs them: {some(names, _NAMED_DOUBLED)}. "
         'To run each on one server, enter "dkron cluster untagged one". '
         'To keep them on every node, enter "dkron cluster untagged all".',
         live=True,

@@ -51,6 +51,7 @@ KINDS: Final = {
         "The disks of several nodes are nearly full",
         "Without space, no job starts there. Free some space; on a server, you can keep less history (retention-…)",
     ),
+    "dkron": FaultKind("{node} sees nodes that still run Dkron", "Some nodes still run Dkron", few=1),
     "etcd": FaultKind(
         "The server {node} has a problem with the embedded store",
         "Several servers have a problem with the embedded store",

@@ -22,6 +22,7 @@ from dkronpy.agent.watchdog.alarms import (
     Fault,
     cluster_faults,
     cut_off,
+    doubled_jobs,
     failing_channels,
     no_leader,
     overdue_fires,
@@ -132,6 +133,8 @@ class Surroundings:
     inquiry: Inquiry
     failing_members: Callable[[], Mapping[str, str]]
     now: Callable[[], int]
+    running_twice: Callable[[], Sequence[str]]
+    """Returns the jobs that their old schedulers run as well. Only the leader knows them."""
 
 
 class Watchdog:
@@ -256,6 +259,8 @@ class Watchdog:
         if mirror.pairing is not None:
             faults |= standby_faults(mirror.pairing.value)
         faults |= switch_faults(moving_jobs(mirror))
+        if around.leading() and (twice := around.running_twice()):
+            faults["twice"] = doubled_jobs(twice)
         changed = {name: record.value.since for name, record in mirror.channels.items()}
         faults |= failing_channels((stored.value for stored in mirror.notifications.values()), changed, around.now())
         faults |= self._growth.faults()

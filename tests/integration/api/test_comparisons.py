@@ -239,3 +239,39 @@ async def test_roles_see_their_jobs_and_only_the_output_that_they_may(signed_in:
     assert (hidden["outputs"], [each["kind"] for each in hidden["differences"]]) == (None, ["output", "exit_code"])
     outputs = (await (await signed_in.admin.get("/v1/jobs/a/comparison")).json())["outputs"]
     assert (outputs["there"], outputs["here"]) == ("theirs", "mine")
+
+
+async def taken(api: TestClient, node: ApiNode) -> None:
+    await create(api, "a", schedule="* * * * *", timezone="UTC")
+    await node.state("a", adopted=node.mirror.jobs["a"].value.since)
+    await node.catalog.moves.link("a", CRON, by="anna")
+    await node.write(Put(node.keys.move("a"), encode(msgspec.structs.replace(node.mirror.moves["a"].value, cut=NOW))))
+
+
+async def runs_twice(node: ApiNode, fires: int, there: list[int], **fields: Any) -> bool:
+    """Look at the old scheduler after so many fires here, of which it has also run those numbered `there`."""
+    times, end = minutes(fires), FIRST + fires * MINUTE - 1
+    await decide(node, end, *(Execution("a", at, attempt=1, node=NODE, state=State.SUCCESS, fire=at) for at in times))
+    await node.catalog.comparisons.add([seen([times[number] for number in there], end, **fields)])
+    return node.catalog.comparisons.running_twice() == ["a"]
+
+
+async def test_a_job_runs_twice_until_a_fire_runs_only_here(api: TestClient, node: ApiNode) -> None:
+    await taken(api, node)
+    assert not await runs_twice(node, 2, [])
+    assert await runs_twice(node, 3, [2])
+    assert await runs_twice(node, 4, [2, 3])
+    assert not await runs_twice(node, 5, [2, 3])
+
+
+async def test_an_old_scheduler_that_runs_it_less_often(api: TestClient, node: ApiNode) -> None:
+    await taken(api, node)
+    assert await runs_twice(node, 10, [0, 5])
+    assert not await runs_twice(node, 11, [0, 5])
+
+
+async def test_an_old_scheduler_that_is_shut_down(api: TestClient, node: ApiNode) -> None:
+    await taken(api, node)
+    assert await runs_twice(node, 1, [0])
+    assert await runs_twice(node, 30, [], problem="it does not answer")
+    assert not await runs_twice(node, 62, [], problem="it does not answer")

@@ -67,6 +67,7 @@ class World:
             faults=dict,
             inquiry=self.inquiry,
             failing_members=dict,
+            running_twice=list,
             now=lambda: 1,
         )
         return Watchdog(surroundings, cast(Any, None), cast(Any, None), lambda name, payload: None)

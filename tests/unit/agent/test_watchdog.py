@@ -35,6 +35,7 @@ class World:
             nodes=list,
             offsets=dict,
             failing_members=dict,
+            running_twice=list,
             leader=lambda: self.leader,
             leading=lambda: self.leader == "s1",
             faults=lambda: self.faults,

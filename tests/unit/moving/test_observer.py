@@ -32,6 +32,7 @@ class Scene:
         self.slow: dict[str, asyncio.Event] = {}
         self.added: list[list[Observation]] = []
         self.reads = 0
+        self.twice: list[str] = []
         self.failure: Exception | None = None
         self.observer = Observer(node.mirror, cast("Any", self), self._ask, lambda: MEMBERS, lambda: 10**18)
         self.running = asyncio.create_task(self.observer.run())
@@ -41,6 +42,12 @@ class Scene:
         if question.node in self.slow:
             await self.slow[question.node].wait()
         return Findings(tuple(Observation(each.job.name, node=question.node) for each in question.subjects))
+
+    async def records(self) -> None:
+        pass
+
+    def running_twice(self) -> list[str]:
+        return self.twice
 
     async def wanted_since(self) -> dict[str, int]:
         self.reads += 1
@@ -156,3 +163,13 @@ def test_a_taken_job_is_watched_for_a_while() -> None:
     assert not is_watched(Job("a"), taken, later)
     assert is_watched(Job("a", shadow=True), taken, later), "it was given back"
     assert is_watched(Job("a"), Move(CRON, 1), later), "it was never switched"
+
+
+async def test_a_job_is_watched_for_as_long_as_it_runs_twice(scene: Scene) -> None:
+    keys = scene.node.keys
+    await scene.node.write(Put(keys.job("a"), encode(Job("a"))), Put(keys.move("a"), encode(Move(CRON, 1, cut=2))))
+    await scene.observer.refresh()
+    assert not scene.questions
+    scene.twice = ["a"]
+    await scene.observer.refresh()
+    assert scene.questions
