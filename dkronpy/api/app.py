@@ -47,6 +47,7 @@ from dkronpy.api.openapi import DocumentRoutes
 from dkronpy.api.output import OutputRoutes
 from dkronpy.api.overview import OverviewRoutes
 from dkronpy.api.owner_upkeep import OwnerUpkeep
+from dkronpy.api.pause import PauseRoutes
 from dkronpy.api.period import PeriodRoutes
 from dkronpy.api.recipients import RecipientRoutes
 from dkronpy.api.refresh import RefreshRoutes
@@ -120,6 +121,7 @@ def build(services: Services, job_json: JobJson) -> web.Application:
         TimelineRoutes(context),
         HealthRoutes(context),
         ClusterRoutes(context),
+        PauseRoutes(context),
         StandbyRoutes(context),
         DrillRoutes(context),
         GraphRoutes(context),

@@ -15,7 +15,7 @@ from dkronpy.api.answers import Problem, answer, invalid
 from dkronpy.api.context import Context, Keyring
 from dkronpy.api.definitions import servers_before_shadows
 from dkronpy.api.requests import json_object
-from dkronpy.api.shapes import MemberShape, Timestamp, member_shape, one_of, pause_shape, time_or_null
+from dkronpy.api.shapes import MemberShape, Timestamp, member_shape, one_of, time_or_null
 from dkronpy.config.values import parse_key
 from dkronpy.gossip.gossip import KeyReport
 from dkronpy.model.access import OF_ALL, OF_JOB, Need
@@ -31,10 +31,7 @@ from dkronpy.schedule import ScheduleError
 from dkronpy.schedule.zones import default_zone, zone
 from dkronpy.web.routes import redirect, wants_page
 
-# ---- The node and its cluster: index, leader, members, draining nodes, leaving the cluster, and the pause.
-
-MAX_REASON = 1000
-"""The most characters in the reason for a pause."""
+# ---- The node and its cluster: index, leader, members, draining nodes, and leaving the cluster.
 
 
 class IndexShape(msgspec.Struct, frozen=True):
@@ -102,9 +99,6 @@ class ClusterRoutes:
             web.post("/v1/nodes/{node}/undrain", self.undrain),
             web.post("/v1/nodes/{node}/leave", self.dismiss),
             web.post("/v1/leave", self.leave),
-            web.get("/v1/pause", self.paused),
-            web.post("/v1/pause", self.pause),
-            web.post("/v1/unpause", self.unpause),
         ]
 
     def _shape(self, member: Member) -> MemberShape:
@@ -231,22 +225,6 @@ class ClusterRoutes:
         self._services.catalog.auditor.note(by(request), Action.LEFT, ObjectKind.NODE, name)
         await self._cluster.leave()
         return answer(request, [self._shape(member) for member in self._cluster.members() if member.name != name])
-
-    @needs(Need.SIGN_IN)
-    async def paused(self, request: web.Request) -> web.Response:
-        mirror = self._services.mirror
-        return answer(request, pause_shape(mirror.shown_pause, standby=mirror.dormant))
-
-    @needs(Need.ADMIN)
-    async def pause(self, request: web.Request) -> web.Response:
-        reason = (await json_object(request)).get("reason") or ""
-        if not isinstance(reason, str) or len(reason) > MAX_REASON:
-            raise invalid(("reason", f"must be a string of at most {MAX_REASON} characters"))
-        return answer(request, pause_shape(await self._services.catalog.controls.pause(reason=reason, by=by(request))))
-
-    @needs(Need.ADMIN)
-    async def unpause(self, request: web.Request) -> web.Response:
-        return answer(request, pause_shape(await self._services.catalog.controls.unpause(by=by(request))))
 
 
 # ---- /v1/keyring: list, install, use and remove gossip keys on all nodes at once.

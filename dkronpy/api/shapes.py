@@ -441,6 +441,18 @@ def member_shape(member: Member, drain: Versioned[Drain] | None) -> MemberShape:
     )
 
 
+class SkippedJobShape(msgspec.Struct, frozen=True, gc=False):
+    """A job that would have run during a pause. `POST /v1/jobs/JOB/run` runs it now."""
+
+    job: str
+    due: Timestamp
+    """The first fire that was skipped."""
+    urgent: bool
+    """Whether it is urgent, or an urgent job runs after it."""
+    last: bool
+    """Whether its schedule has no further fire."""
+
+
 class PauseShape(msgspec.Struct, frozen=True):
     """Whether all scheduling is paused, and if so, since when, why and by whom."""
 
@@ -450,6 +462,12 @@ class PauseShape(msgspec.Struct, frozen=True):
     by: str | UnsetType = UNSET
     standby: bool | UnsetType = UNSET
     """Present if it is paused because the cluster stands by for another one."""
+    urgent_jobs: int | UnsetType = UNSET
+    """When pausing: how many jobs are urgent, if any. They report skipped fires unless they are silenced."""
+    skipped_jobs: int | UnsetType = UNSET
+    """When a pause ends: how many jobs would have run during it, if any. Their fires are not caught up."""
+    skipped: list[SkippedJobShape] | UnsetType = UNSET
+    """Up to 1,000 of those: first the urgent ones, then those that have no further fire."""
 
 
 def pause_shape(pause: Pause | None, *, standby: bool = False) -> PauseShape:

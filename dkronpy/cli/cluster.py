@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from contextlib import suppress
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final
 
@@ -24,21 +25,24 @@ from dkronpy.cli.parser import add_command, add_group
 from dkronpy.cli.servers import note_survivors
 from dkronpy.cli.silences import silence_fields
 from dkronpy.cli.terminal import show_time
-from dkronpy.client import NotFound, Unavailable, Unreachable, Untrusted
+from dkronpy.client import NotFound, Refused, Unavailable, Unreachable, Untrusted
 from dkronpy.net.hosts import join_host_port
 
 if TYPE_CHECKING:
     from argparse import Namespace
+    from collections.abc import Iterator
 
     from dkronpy.cli.context import Context
     from dkronpy.cli.parser import Subcommands
-    from dkronpy.client import Member, Silence
+    from dkronpy.client import Member, Pause, Silence
 
 _ELECTION: Final = 10.0
 """How long (seconds) `status` waits for a leader. After a start or a failover, the servers take a moment to elect
 one."""
 _START: Final = 60.0
 """How long (seconds) `status --wait` waits for a server that starts."""
+_SHOWN_SKIPPED: Final = 20
+"""How many jobs `unpause` names, unless more are urgent or never fire again."""
 _OWN_TAGS: Final = frozenset(
     [
         "dkron_server",
@@ -117,9 +121,7 @@ def show_status(context: Context, arguments: Namespace) -> Exit:
     pause = context.client.paused()
     leader = health.get("leader_name")
     issues: list[str] = health.get("issues", [])
-    overview = context.client.overview() if health.get("alarms") else None
-    alarms: list[str] = [] if overview is None else [alarm["text"] for alarm in overview["alarms"]]
-    warnings: list[str] = (overview or health).get("warnings", [])  # the overview's repeat no alarm
+    alarms, warnings = _in_full(context, health)
     silences, flapping = _kept_quiet(context)
     paused = ": ".join(filter(None, (f"paused since {show_time(pause.get('since'))}", pause.get("reason"))))
     context.output.fields(
@@ -162,6 +164,16 @@ def _health(context: Context, *, starting: bool) -> tuple[bool, dict[str, Any]]:
             if late or not starting or isinstance(error, Untrusted):
                 raise
         time.sleep(0.1)
+
+
+def _in_full(context: Context, health: dict[str, Any]) -> tuple[list[str], list[str]]:
+    """Return the alarms and the warnings. Only the overview may name jobs, but it needs the history."""
+    alarms, warnings = health.get("alarms", []), health.get("warnings", [])
+    if alarms or warnings:
+        with suppress(Refused):
+            overview = context.client.overview()
+            return [alarm["text"] for alarm in overview.get("alarms", [])], overview.get("warnings", warnings)
+    return alarms, warnings
 
 
 def _kept_quiet(context: Context) -> tuple[list[Silence], list[str]]:
@@ -253,10 +265,31 @@ def leave_cluster(context: Context, arguments: Namespace) -> Exit:
 
 
 def pause_scheduling(context: Context, arguments: Namespace) -> Exit:
-    context.output.done(context.client.pause(arguments.reason), "Scheduling is paused. To resume: dkron unpause")
+    pause = context.client.pause(arguments.reason)
+    lines = ["Scheduling is paused. To resume: dkron unpause"]
+    if urgent := pause.get("urgent_jobs"):
+        lines.append(f"{urgent} urgent {'job' if urgent == 1 else 'jobs'} will report skipped fires unless silenced.")
+        lines.append("To silence all jobs: dkron job silence '*' --for 1h")
+    context.output.done(pause, "\n".join(lines))
     return Exit.OK
 
 
 def unpause_scheduling(context: Context, _arguments: Namespace) -> Exit:
-    context.output.done(context.client.unpause(), "Scheduling has resumed.")
+    pause = context.client.unpause()
+    context.output.done(pause, "\n".join(["Scheduling has resumed.", *_skipped(pause)]))
     return Exit.OK
+
+
+def _skipped(pause: Pause) -> Iterator[str]:
+    """Yield lines about the jobs that would have run during the pause."""
+    if not (total := pause.get("skipped_jobs")):
+        return
+    jobs = pause.get("skipped", [])
+    shown = jobs[: max(_SHOWN_SKIPPED, sum(job["urgent"] or job["last"] for job in jobs))]
+    yield f"The pause has skipped fires of {total} {'job' if total == 1 else 'jobs'}. They are not caught up:"
+    for job in shown:
+        marks = (", urgent" if job["urgent"] else "") + (", never fires again" if job["last"] else "")
+        yield f"  {job['job']}: due {show_time(job['due'])}{marks}"
+    if total > len(shown):
+        yield f"  and {total - len(shown)} more: dkron execution list --status skipped"
+    yield "To run one now: dkron job run JOB. To make up for each of its fires: dkron job backfill JOB --from TIME"

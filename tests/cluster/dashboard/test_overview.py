@@ -165,7 +165,11 @@ def test_fires_are_not_counted_down_while_scheduling_is_paused(dashboard: Dashbo
     browser.click("dialog button", "Pause")
     browser.shows("Scheduling is paused: nothing fires until you resume it.", "Scheduling has been paused")
     assert "hourly in " not in browser.text()
+    agent.job("often", "true", schedule="@every 1s", notify={"level": "urgent"})
+    until(lambda: agent.get("/v1/jobs/often/executions?status=skipped"), 60, "a fire is skipped")
     browser.click("button", "Resume")
+    browser.shows("The pause has skipped", "often was due on", "It is urgent.")
+    browser.click("dialog button", "Close")
     browser.shows("hourly in ")
 
 

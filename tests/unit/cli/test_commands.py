@@ -660,6 +660,27 @@ def test_leave_pause_and_unpause(dkron: Dkron, server: FakeServer) -> None:
     assert [request.body for request in server.seen("POST")] == [None, {"reason": "new disks"}, None]
 
 
+def test_pause_and_unpause_say_what_it_costs(dkron: Dkron, server: FakeServer) -> None:
+    lost = {"job": "payout", "due": "2026-11-21T11:00:00Z", "urgent": True, "last": True}
+    others = [lost | {"job": f"job{number}", "urgent": False, "last": False} for number in range(30)]
+    server.on("POST", "/v1/pause", {"paused": True, "urgent_jobs": 2})
+    server.on("POST", "/v1/unpause", {"paused": False, "skipped_jobs": 31, "skipped": [lost, *others]})
+
+    assert "2 urgent jobs will report skipped fires unless silenced." in dkron("pause").out
+    lines = dkron("unpause").out.splitlines()
+    assert lines[2].startswith("  payout: due ")
+    assert lines[2].endswith(", urgent, never fires again")
+    assert lines[-2].startswith("  and 11 more")
+
+
+def test_status_without_an_overview_still_names_the_alarms(dkron: Dkron, server: FakeServer) -> None:
+    server.on("GET", "/health", {"status": "healthy", "leader_name": "n1", "alarms": ["history"]})
+    server.on("GET", "/v1/pause", {"paused": False})
+    server.on("GET", "/v1/overview", problem(503, "the history is away"))
+    result = dkron("status", "--format", "json")
+    assert (result.code, json.loads(result.out)["alarms"]) == (0, ["history"])
+
+
 def backfill(**fields: Any) -> dict[str, Any]:
     """Return a backfill as the API shows it."""
     times = {"from": "2026-11-01T00:00:00Z", "to": "2026-11-02T00:00:00Z", "asked_at": "2026-11-21T11:00:00Z"}

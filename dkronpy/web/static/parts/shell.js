@@ -1,7 +1,7 @@
 // The frame around every view: navigation, cluster-wide notices and the current view.
 import { computed, effect, html, signal, useEffect, useLayoutEffect, useRef } from '../lib.js';
 import { may } from '../core/access.js';
-import { get, post } from '../core/api.js';
+import { get } from '../core/api.js';
 import { connection, overview } from '../core/live.js';
 import { helping } from '../core/keys.js';
 import { loading, stale, useWaiting } from '../core/load.js';
@@ -10,11 +10,12 @@ import { clock, theme } from '../core/prefs.js';
 import { href, route } from '../core/router.js';
 import { locked, token, who } from '../core/session.js';
 import { show } from '../core/time.js';
-import { attempt, OpenedDialog, Question, Toasts } from './dialog.js';
+import { OpenedDialog, Question, Toasts } from './dialog.js';
 import { Icon } from './icons.js';
 import { Keys } from './keys.js';
 import { Login, NoRole, SignOut } from './login.js';
 import { Heading, Logo } from './page.js';
+import { resume } from './pause.js';
 import { SavedViews } from './saved-views.js';
 import { Search, SearchButton } from './search.js';
 import { entryOf, viewOf, VIEWS } from '../views/index.js';
@@ -102,7 +103,6 @@ function Side() {
 
 function Notices() {
   const state = overview.value;
-  const unpause = () => attempt(() => post('unpause'), 'Scheduling resumed.');
   return html`
     ${connection.value === 'lost' && html`<div class="notice bad" role="status"><${Icon} name="alert" />
       Can’t reach this server. The page may be out of date. Reconnecting…</div>`}
@@ -111,7 +111,7 @@ function Notices() {
     </div>`}
     ${state?.pause.paused && !state.pause.standby && html`<div class="notice" role="status"><${Icon} name="pause" />
       <span class="grow">Scheduling has been paused since ${show(state.pause.since)} by <bdi>${state.pause.by}</bdi>${state.pause.reason && html`: <bdi>${state.pause.reason}</bdi>`}.</span>
-      ${may('admin') && html`<button type="button" class="button" onClick=${unpause}>Resume</button>`}
+      ${may('admin') && html`<button type="button" class="button" onClick=${resume}>Resume</button>`}
     </div>`}
     ${may('view') && !may('run') && html`<div class="notice" role="status">
       Signed in as ${who.value.name} with read-only access.</div>`}`;
