@@ -16,6 +16,7 @@ from dkronpy.api.streams import Streams
 from dkronpy.api.surroundings import Surroundings
 from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.mirror import Mirror, Versioned
+from dkronpy.catalog.provisions import Provisions
 from dkronpy.config import Settings
 from dkronpy.gossip.gossip import KeyReport
 from dkronpy.history.contract import History
@@ -28,6 +29,7 @@ from dkronpy.model.member import Member, Peer
 from dkronpy.model.pasted import PastedCrontab, PastedLines
 from dkronpy.model.records import SourceReport
 from dkronpy.notify.messenger import Messenger
+from dkronpy.notify.owners import lender
 from dkronpy.planning.exclusions import Exclusions
 from dkronpy.replication.advice import ClusterView
 from dkronpy.replication.files import Membership
@@ -162,6 +164,13 @@ class Context:
         """The existing calendars, by name."""
         records = self.services.mirror.calendars
         return {name: calendar for name in sorted(records) if (calendar := records[name].value.calendar) is not None}
+
+    @property
+    def provisions(self) -> Provisions:
+        """What the cluster has for its jobs now."""
+        mirror, settings = self.services.mirror, self.services.settings()
+        mail = bool(settings.mail_host or lender(mirror.channels, settings))
+        return Provisions(self.calendars, mirror.channels, mirror.secrets, mail)
 
     def jobs(self, request: web.Request) -> list[Versioned[Job]]:
         """Return the jobs that the request's caller may see, sorted by name."""

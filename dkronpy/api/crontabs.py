@@ -107,10 +107,11 @@ class CrontabRoutes:
         errors = [*self._context.surroundings_of(visibility).refusals(None, job)]
         if shared or job.name in visibility.jobs:
             errors.append(("name", f"is that of {'another line' if shared else 'an existing job'}: choose another one"))
+        mistakes = [f"{field.rpartition('.')[2]}: {text}" for field, text in warnings_of(job)]
         return msgspec.structs.replace(
             shape,
             description=description(job),
             fires=next_fires(self._context.exclusions, job, compiled(job), now, _SHOWN_FIRES),
-            notes=[*line.notes, *(f"{field.rpartition('.')[2]}: {text}" for field, text in warnings_of(job))],
+            notes=[*line.notes, *self._context.provisions.lacks(job), *mistakes],
             errors=[FieldError(*each) for each in errors],
         )

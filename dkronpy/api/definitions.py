@@ -91,7 +91,7 @@ def checked_job(
         unchanged = old is not None and _timing(old) == _timing(job)
         if not errors and not unchanged and job.dependency is None and _is_past(schedule, now):
             yield "schedule", f"{job.schedule!r} is in the past: write a future time"
-        yield from reference_errors(job, calendars, channels)
+        yield from _reference_errors(job, calendars, channels)
         if secrets is not None:
             yield from ((field, no_secret(name)) for field, name in used_by(job) if name not in secrets)
         if job.parents:
@@ -211,7 +211,7 @@ def warnings_of(job: Job) -> list[tuple[str, str]]:
     return warnings + command_warnings(job.executor, config)
 
 
-def reference_errors(
+def _reference_errors(
     job: Job, calendars: Container[str] | None, channels: Container[str] | None
 ) -> Iterator[tuple[str, str]]:
     """Yield the calendars and channels that the job names but that don't exist. None: do not check these."""

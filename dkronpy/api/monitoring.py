@@ -106,8 +106,12 @@ class LivenessShape(msgspec.Struct, frozen=True):
     status: Literal["alive"] = "alive"
 
 
+_LACKING: Final = "jobs lack a channel, a secret, a calendar or a way to mail their owners: dkron status names them"
+
+
 class HealthRoutes:
     def __init__(self, context: Context) -> None:
+        self._context = context
         self._services = context.services
         self._cluster = context.services.cluster
 
@@ -124,6 +128,7 @@ class HealthRoutes:
         otherwise a load balancer would take out every server."""
         issues = [*self._services.faults()]
         mirror, (store, stale_since) = self._services.mirror, self._store()
+        lacking = [_LACKING] if any(map(self._context.provisions.lack, mirror.references)) else ()
         body = HealthShape(
             status="unhealthy" if issues else "healthy",
             leader=self._cluster.leading(),
@@ -131,7 +136,7 @@ class HealthRoutes:
             store=store,
             stale_since=stale_since,
             issues=issues or UNSET,
-            warnings=[*self._services.warnings()] or UNSET,
+            warnings=[*self._services.warnings(), *lacking] or UNSET,
             alarms=[*mirror.open_alarms] or UNSET,  # their texts may name jobs, and this needs no token
             jobs_in_outage=len(mirror.outages) or UNSET,
         )

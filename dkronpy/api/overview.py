@@ -266,7 +266,7 @@ class OverviewRoutes:
             store="ok" if mirror.healthy else "unavailable",
             history="ok" if self._history_check.answers else "unavailable",
             issues=[*filter(surroundings.may_read, self._services.faults())],
-            warnings=[warning for warning in warnings if not _repeats(warning, alarms)],
+            warnings=[warning for warning in warnings if not _repeats(warning, alarms)] + self._lacks(visibility),
             alarms=alarms,
             lag=round(next_fires.lag(now) / SECOND, 1),
             pause=pause_shape(mirror.shown_pause, standby=mirror.dormant),
@@ -287,6 +287,14 @@ class OverviewRoutes:
             minutes=_columns(day[-SHOWN_MINUTES:]),
             upcoming=[UpcomingFireShape(job, rfc3339(time)) for time, job in next_fires.soonest()],
         )
+
+    def _lacks(self, visibility: Visibility) -> list[str]:
+        """Return warnings about the visible jobs that rely on something that is missing."""
+        provisions, users = self._context.provisions, self._mirror.references
+        missing = filter(self._context.surroundings_of(visibility).sees_reference, filter(provisions.lack, users))
+        if visibility.unlimited:
+            return provisions.warnings({reference: users[reference] for reference in missing})
+        return provisions.warnings({reference: visibility.jobs.keys() & users[reference] for reference in missing})
 
     def _usual_seconds(self, job: str) -> float | None:
         return seconds_or_null(usual_duration(state_of(self._mirror, job)))

@@ -14,6 +14,7 @@ from dkronpy.api.access import by, needs
 from dkronpy.api.answers import Problem, answer, encode, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.definitions import MAX_BODY, MAX_ERRORS, batches, checked_job, name_in, names_shadow
+from dkronpy.api.job_json import unhurried
 from dkronpy.api.requests import decode, present, read_body
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.jobs import Jobs
@@ -113,6 +114,7 @@ LEADER_WAIT: Final = 5.0
 
 class RestoreRoutes:
     def __init__(self, context: Context) -> None:
+        self._context = context
         self._mirror = context.services.mirror
         self._jobs = context.services.catalog.jobs
         self._cluster = context.services.cluster
@@ -135,7 +137,8 @@ class RestoreRoutes:
         if backup.refused:
             log.warning("a restore has left out %s", first_names([name for name, _ in backup.refused]))
         await self._counted(backup.counters)
-        results = [f"success create {name}" for name in backup.jobs]
+        provisions = self._context.provisions
+        results = [_success(name, provisions.lacks(job)) async for name, job in unhurried(backup.jobs.items())]
         results += [f"fail create {name}: {error}" for name, error in backup.refused]
         return answer(request, encode(results).decode())
 
@@ -163,6 +166,11 @@ class RestoreRoutes:
                 log.warning("no leader has added the counters of %d restored jobs yet", len(left))
             finally:
                 unsubscribe()
+
+
+def _success(name: str, lacks: Sequence[str]) -> str:
+    """Warnings get no item of their own, because clients count the items, or take all but successes for failures."""
+    return f"success create {name}" + (f" (warning: {'; '.join(lacks)})" if lacks else "")
 
 
 async def _file(request: web.Request) -> bytes:

@@ -18,6 +18,7 @@ from dkronpy.model.channel import Channel
 from dkronpy.model.job import Job
 from dkronpy.model.member import Member
 from dkronpy.model.notification import OWNER
+from dkronpy.model.references import Reference
 from dkronpy.model.silence import Silence, is_named
 from dkronpy.planning.teams import Teams, may_run_on
 
@@ -91,6 +92,12 @@ class Surroundings:
         return self._unlimited or any(member.name == name for member in self.members)
 
     # ---- what names them
+
+    def sees_reference(self, reference: Reference) -> bool:
+        """Whether the caller may know if this exists."""
+        if reference.kind == "secret":
+            return self._visibility.access.allows(Need.VIEW, reference.name)
+        return reference.kind != "channel" or self.sees_channel(reference.name)
 
     def may_read(self, text: str) -> bool:
         """Whether a text about the cluster, such as a warning, names no node or channel that is hidden."""

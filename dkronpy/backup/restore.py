@@ -6,20 +6,25 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
 from dkronpy.backup.file import BackupError, Counted, Piece, Run, Value, read
 from dkronpy.catalog.channels import Channels
-from dkronpy.catalog.keys import Keys, encode
+from dkronpy.catalog.keys import Keys, RecordKind, encode
+from dkronpy.catalog.mirror import Versioned
+from dkronpy.catalog.provisions import Provisions
 from dkronpy.catalog.secrets import JobSecrets, Sealing
+from dkronpy.config import Settings
 from dkronpy.election.claims import LEASE
 from dkronpy.history.contract import AuditQuery, History, Query
 from dkronpy.model.activity import AuditEntry
 from dkronpy.model.execution import Execution, OutputChunk
 from dkronpy.model.figures import JobFigures
 from dkronpy.model.records import Epoch, Pause
+from dkronpy.model.references import Reference, references
+from dkronpy.notify.owners import lender
 from dkronpy.store.contract import MAX_PARTS, Delete, Operation, Put, Store
 
 AHEAD: Final = 1000
@@ -82,14 +87,35 @@ async def unreadable(store: Store, keys: Keys, sealing: Sealing) -> list[str]:
     """Return the channels and secrets in the store that no key of `sealing` opens: `channel ops`, `secret db`."""
     names: list[str] = []
     for what, kind, owner in (("channel", keys.channel, Channels.owner), ("secret", keys.secret, JobSecrets.owner)):
-        after = ""
-        while entries := (await store.list(f"{keys.root}{kind.name}/", after=after)).entries:
-            after = entries[-1].key
-            for entry in entries:
-                name, sealed = keys.split(entry.key)[1], kind.decode(entry.value).sealed
-                if sealed and not sealing.is_readable(owner.format(name), sealed):
-                    names.append(f"{what} {name}")
+        for name, record in (await _records(store, keys, kind)).items():
+            if (sealed := record.value.sealed) and not sealing.is_readable(owner.format(name), sealed):
+                names.append(f"{what} {name}")
     return names
+
+
+async def lacks(store: Store, keys: Keys, settings: Settings) -> list[str]:
+    """Return warnings about the jobs in the store that rely on something that a server with these settings lacks."""
+    users: dict[Reference, list[str]] = {}
+    for name, job in (await _records(store, keys, keys.job)).items():
+        for reference in references(job.value):
+            users.setdefault(reference, []).append(name)
+    calendars, channels = await _records(store, keys, keys.calendar), await _records(store, keys, keys.channel)
+    return Provisions(
+        calendars={name for name, record in calendars.items() if record.value.calendar is not None},
+        channels=channels,
+        secrets=await _records(store, keys, keys.secret),
+        mail=bool(settings.mail_host or lender(channels, settings)),
+    ).warnings(users)
+
+
+async def _records(store: Store, keys: Keys, kind: RecordKind[str, Any]) -> dict[str, Versioned[Any]]:
+    """Return all records of a kind, by name."""
+    records: dict[str, Versioned[Any]] = {}
+    after = ""
+    while entries := (await store.list(f"{keys.root}{kind.name}/", after=after)).entries:
+        after = entries[-1].key
+        records |= {keys.split(entry.key)[1]: Versioned(kind.decode(entry.value), entry.revision) for entry in entries}
+    return records
 
 
 def _moves(value: Value, history: History, keys: Keys) -> bool:

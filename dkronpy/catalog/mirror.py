@@ -22,6 +22,7 @@ from dkronpy.model.limits import Limits
 from dkronpy.model.notification import Alarm
 from dkronpy.model.order import Key
 from dkronpy.model.records import ClusterSettings, Cursor, Epoch, Pause, RunRecord
+from dkronpy.model.references import Reference, references
 from dkronpy.model.silence import Silence
 from dkronpy.model.standby import Pairing
 from dkronpy.schedule.zones import share_zone
@@ -136,6 +137,8 @@ class Mirror:
         """Names of the jobs that have this `hash_id`."""
         self.processors: dict[str, set[str]] = {}
         """Names of the jobs that have this processor."""
+        self.references: dict[Reference, set[str]] = {}
+        """Names of the jobs that rely on this."""
         self.jobs_with_source = 0
         """How many jobs have a `source`."""
         self.outages: set[str] = set()
@@ -464,9 +467,10 @@ class Mirror:
             _index(self.hash_ids, name, {old.hash_id} - {""}, {new.hash_id} - {""})
         if old.processors or new.processors:
             _index(self.processors, name, {*old.processors}, {*new.processors})
+        _index(self.references, name, set() if old is _NO_JOB else references(old), references(new))
 
 
-def _index(index: dict[str, set[str]], job: str, before: set[str], after: set[str]) -> None:
+def _index(index: dict[Id, set[str]], job: str, before: set[Id], after: set[Id]) -> None:
     """Move a job in an index from the keys that it had to those that it has now."""
     for key in before - after:
         jobs = index[key]

@@ -19,7 +19,7 @@ from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.writing import MOST_NAMED, EditConflict, HasDependents, NamedRecords
 from dkronpy.model.activity import ObjectKind
 from dkronpy.model.channel import ChannelRecord
-from dkronpy.model.credentials import PersonRecord, SecretRecord, no_secret, used_by
+from dkronpy.model.credentials import PersonRecord, SecretRecord, no_secret
 from dkronpy.model.differences import Concealed, FieldValues
 from dkronpy.model.fields import SpecError
 from dkronpy.store.contract import Store
@@ -193,11 +193,7 @@ class JobSecrets(SealedRecords[SecretRecord]):
 
     def users(self) -> dict[str, list[str]]:
         """Return the names of the jobs that use each secret, sorted."""
-        users: dict[str, list[str]] = {}
-        for job, definition in self._mirror.jobs.items():
-            for name in {name for _, name in used_by(definition.value)}:
-                users.setdefault(name, []).append(job)
-        return {name: sorted(jobs) for name, jobs in users.items()}
+        return {name: sorted(jobs) for (kind, name), jobs in self._mirror.references.items() if kind == "secret"}
 
     async def put(
         self, name: str, value: str | None, description: str | None, *, by: str, create: bool = False

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from dkronpy.cli.agent_options import add_agent_command, load_config
 from dkronpy.cli.context import CommandError, Exit
+from dkronpy.cli.output import plain
 from dkronpy.cli.parser import make_parser
 from dkronpy.cli.terminal import Progress
 
@@ -131,7 +132,7 @@ async def _of_member(context: Context, settings: Settings, work: Callable[[Store
 
 def run_restore(context: Context, arguments: Namespace) -> Exit:
     from dkronpy.agent.startup import lock, private_directory
-    from dkronpy.backup.restore import restore, unreadable
+    from dkronpy.backup.restore import lacks, restore, unreadable
     from dkronpy.catalog.keys import Keys
     from dkronpy.catalog.writing import first_names
     from dkronpy.config import Backend
@@ -140,15 +141,15 @@ def run_restore(context: Context, arguments: Namespace) -> Exit:
     paused_at = time.time_ns() if paused else None
     path, settings = _located("restore", [word for word in arguments.words if word not in (_OVERWRITE, _PAUSED)])
 
-    async def work(store: Store, history: History) -> tuple[int, list[str]]:
+    async def work(store: Store, history: History) -> tuple[int, list[str], list[str]]:
         keys, sealing = Keys(settings.keyspace), _sealing(settings)
         with Progress("lines restored:") as progress:
             done = await restore(
                 path, store, history, keys, overwrite=overwrite, progress=progress.update, paused_at=paused_at
             )
-        return done, await unreadable(store, keys, sealing)
+        return done, await unreadable(store, keys, sealing), await lacks(store, keys, settings)
 
-    async def alone() -> tuple[int, list[str]]:
+    async def alone() -> tuple[int, list[str], list[str]]:
         if settings.backend is not Backend.EMBEDDED:
             return await _opened(settings, work)
         private_directory(settings.data_dir)
@@ -156,11 +157,14 @@ def run_restore(context: Context, arguments: Namespace) -> Exit:
             _leave_cluster(settings, path, overwrite=overwrite)
             return await _opened(settings, work)
 
-    done, locked = _run(alone())
+    done, locked, warnings = _run(alone())
     message = f"Restored {path}: {done} lines."
     if paused:
         message += "\nScheduling and notifications are paused. To resume them: dkron unpause"
-    context.output.done({"file": str(path), "lines": done, "paused": paused, "unreadable": locked}, message)
+    result = {"file": str(path), "lines": done, "paused": paused, "unreadable": locked, "warnings": warnings}
+    context.output.done(result, message)
+    for warning in warnings:
+        context.note(f"dkron: warning: {plain(warning)}")
     if locked:
         context.note(
             f"dkron: warning: no key here decrypts {first_names(locked)}. Start the servers with the old cluster's "

@@ -114,6 +114,10 @@ def _print(context: Context, made: Sequence[Plan], *, commands: bool) -> None:
     elif output.form is Format.TABULAR:
         columns = ("name", "action", "executions", "schedule", *(["command"] if commands else []))
         output.rows(map(_summary, made), Listing((), columns), "")
+        for plan in made:  # the rows show no changes, but these need a repair
+            for change in plan.job.changes:
+                if change.kind == "missing":
+                    context.note(plain(f"dkron: warning: {plan.job.name}: {change.text}"))
     else:
         shared = _shared(made)
         for change in shared:

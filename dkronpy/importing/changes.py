@@ -42,7 +42,7 @@ class ChangeKind(StrEnum):
     CHANCE = "chance"
     """A random value is now derived from the job's name and never changes."""
     MISSING = "missing"
-    """The job names a calendar or a channel that does not exist here, or no node can run its executor yet."""
+    """The job lacks a calendar, channel, secret or mail server here, or no node can run its executor yet."""
     RETIRED = "retired"
     """The job has runs, but is no longer in the source's configuration."""
     TARGET = "target"

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import dataclasses
 import json
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
-from dkronpy.api.definitions import checked_job, reference_errors
+from dkronpy.api.definitions import checked_job
+from dkronpy.catalog.provisions import Provisions
 from dkronpy.client import Client, Job, Refused
 from dkronpy.executors.found import installed
 from dkronpy.importing.changes import ChangeKind, ImportChange
@@ -24,6 +25,7 @@ from dkronpy.model.executors import EXTERNAL
 from dkronpy.model.fields import SpecError
 from dkronpy.model.hidden_options import shown_options
 from dkronpy.model.notification import OWNER
+from dkronpy.model.references import MAIL_SERVER, Reference, references
 from dkronpy.model.requests import Counters, parse_counters, parse_execution
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND
@@ -81,6 +83,8 @@ class Plan:
     """The fields in which an existing job differs."""
     behind: bool = False
     """Whether an existing job has smaller counts or earlier times than the source."""
+    definition: model.Job | None = None
+    """The job as it is written, if it is created or changed."""
 
     @property
     def execution_count(self) -> int:
@@ -171,6 +175,8 @@ def _plan(client: Client, job: Mapped, stored: Job | None, here: FiresHere, *, r
         plan.action = Action.UNCHANGED if not plan.differs else Action.CHANGED if replace else Action.KEPT
         if plan.action is Action.KEPT:
             plan.problem = _difference(job, stored, plan.differs)
+    if plan.action in (Action.CREATED, Action.CHANGED):
+        plan.definition = new
     if not job.document.get("parent_job") and not job.document.get("depends_on"):
         plan.fires = _fires(job, new, here, now)
     for execution in job.executions if plan.action.done else ():
@@ -183,23 +189,38 @@ def _plan(client: Client, job: Mapped, stored: Job | None, here: FiresHere, *, r
 
 
 def _note_missing(client: Client, made: Iterable[Plan]) -> None:
-    """Report the calendars and channels that new jobs name, but that the server does not have."""
-    naming: list[tuple[Plan, model.Job]] = []
-    for plan in made:
-        document = plan.job.document
-        if plan.action in (Action.CREATED, Action.CHANGED) and (document.get("calendars") or document.get("notify")):
-            job = model.parse_job(document)
-            if job.calendars or set(job.notify.channels) - {OWNER}:
-                naming.append((plan, job))
-    if not naming:
-        return
-    calendars = {calendar["name"] for calendar in client.calendars()}
-    channels = {channel["name"] for channel in client.channels()}
-    for plan, job in naming:
-        missing = tuple(
-            ImportChange(ChangeKind.MISSING, text) for _, text in reference_errors(job, calendars, channels)
-        )
-        plan.job = dataclasses.replace(plan.job, changes=(*plan.job.changes, *missing))
+    """Report what new jobs rely on, but the server does not have."""
+    new = [(plan, plan.definition) for plan in made if plan.definition is not None]
+    provisions = _provisions(client, {reference for _, job in new for reference in references(job)})
+    for plan, job in new:
+        if missing := [ImportChange(ChangeKind.MISSING, text) for text in provisions.lacks(job)]:
+            plan.job = dataclasses.replace(plan.job, changes=(*plan.job.changes, *missing))
+
+
+def _provisions(client: Client, needed: Set[Reference]) -> Provisions:
+    """Ask the server for the kinds of things that are needed. What it doesn't tell this user counts as being there."""
+
+    def existing(kind: str, listing: Callable[[], Iterable[Mapping[str, Any]]]) -> set[str]:
+        names = {reference.name for reference in needed if reference.kind == kind}
+        try:
+            return names and {each["name"] for each in listing()}
+        except Refused:
+            return names
+
+    return Provisions(
+        calendars=existing("calendar", client.calendars),
+        channels=existing("channel", client.channels),
+        secrets=existing("secret", client.secrets),
+        mail=MAIL_SERVER in needed and _mails_owners(client),
+    )
+
+
+def _mails_owners(client: Client) -> bool:
+    try:
+        told = client.preview_recipients({"notify": [OWNER], "owner_email": "owner@example.com"})
+    except Refused:
+        return True
+    return any(each["channel"] == OWNER and not each["fault"] for each in told["recipients"])
 
 
 def _is_behind(stored: Mapping[str, Any] | None, counters: model.JobState) -> bool:

@@ -43,7 +43,7 @@ async def test_lines_become_jobs_or_say_why_not(api: TestClient) -> None:
     assert (config["su"], base64.b64decode(config["payload"])) == ("shop", b"yes\n")
     assert config["command"].endswith("/opt/backup.sh $(date +%F)")
     assert "STAGE=live" in config["env"]
-    assert [note[:22] for note in backup["notes"]] == ["cron mailed all output"]
+    assert [note[:23] for note in backup["notes"]] == ["cron mailed all output ", "there is no mail server"]
     assert (warm_up["job"]["schedule"], warm_up["job"]["timezone"], warm_up["fires"]) == ("@manually", "Asia/Tokyo", [])
     assert any("@reboot" in note for note in warm_up["notes"])
     assert (never["number"], never["text"], never["job"]) == (7, "61 * * * * /opt/never", None)

@@ -390,3 +390,19 @@ def test_prints_a_crontab_with_recorded_commands(agent: Agent, dkron: Dkron, tmp
         b" --api https://cron.example.com:8080 --ca-file /etc/ca.pem --schedule '0 1 * * *' dump -- dump\n"
     )
     assert jobs(agent) == {}
+
+
+def test_import_and_status_name_the_jobs_whose_owners_get_no_mail(dkron: Dkron, tmp_path: Path) -> None:
+    crontab = tmp_path / "crontab"
+    crontab.write_text("MAILTO=ops@example.com\n0 0 1 1 * /opt/invoices\n")
+
+    def missing(*options: str) -> list[str]:
+        (row,) = dkron.json("import", "crontab", str(crontab), *options)
+        return [change["text"].partition(",")[0] for change in row["changes"] if change["kind"] == "missing"]
+
+    assert missing("--dry-run") == missing() == ["there is no mail server"]
+    assert "job invoices: there is no mail server" in dkron("status")
+    dkron("channel", "set", "mail", "--mail", "ops@example.com", "--host", HOST)
+    assert "invoices" not in dkron("status")
+    dkron("job", "delete", "invoices")
+    assert missing() == []

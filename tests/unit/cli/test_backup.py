@@ -12,6 +12,8 @@ from dkronpy.catalog.keys import encode
 from dkronpy.catalog.secrets import Sealing
 from dkronpy.model.channel import Channel, ChannelRecord
 from dkronpy.model.credentials import SecretRecord
+from dkronpy.model.job import Job
+from dkronpy.model.notification import Notify
 from tests.unit.cli.conftest import Dkron
 
 
@@ -77,3 +79,18 @@ def test_restore_names_the_secrets_that_it_has_no_key_for(dkron: Dkron, tmp_path
     assert warning(f"--encrypt={base64.b64encode(key).decode()}") == ""
     (data / "store.key").write_text(key.hex())
     assert warning() == ""
+
+
+def test_restore_names_the_jobs_whose_messages_have_no_receiver(dkron: Dkron, tmp_path: Path) -> None:
+    with BackupWriter(tmp_path / "backup") as writer:
+        writer.write(Header(FORMAT, "0.2.0", "", "embedded", "dkron", 1))
+        writer.write(Value("channels/ops", encode(ChannelRecord(Channel(), "", 1, "me"))))
+        for name, channel in {"a": "owner", "b": "pager", "c": "pager", "d": "ops"}.items():
+            writer.write(Value(f"jobs/{name}", encode(Job(name=name, notify=Notify(to=(channel,))))))
+        writer.finish()
+    result = dkron("restore", str(tmp_path / "backup"), f"--data-dir={tmp_path / 'data'}")
+    assert result.code == 0
+    assert result.err.splitlines() == [
+        "dkron: warning: job a: notify names the owner, but owner_email is empty: set it",
+        "dkron: warning: jobs b, c: there is no channel 'pager': dkron channel set pager creates it",
+    ]
