@@ -4771,12 +4771,13 @@ components:
         outage:
           type: object
           description: Null unless it is broken now.
-          required: [problem, since]
+          required: [problem, since, blocked]
           properties:
             problem:
               type: string
               enum: [failed, missed, late, long, unusual]
             since: {type: string, format: date-time}
+            blocked: {type: boolean, description: 'Whether it only waits for a broken job above it, and so has no run.'}
           nullable: true
     Dependency:
       type: object

@@ -91,6 +91,8 @@ class JobOutageShape(msgspec.Struct, frozen=True, gc=False):
 
     problem: JobProblem
     since: Timestamp
+    blocked: bool
+    """Whether it only waits for a broken job above it, and so has no run."""
 
 
 class JobStateShape(TypedDict):
@@ -142,7 +144,7 @@ def job_shape(
 ) -> dict[str, Any]:
     """Return a job with its state. `next` is in ns. `running` counts the executions that have not ended; `waiting`
     counts those of them that wait for their turn or for a node."""
-    outage = state.outage
+    outage = None if state.outage is None or state.outage.ended else state.outage
     current: JobStateShape = {
         "id": job.name,
         "success_count": state.success_count,
@@ -164,7 +166,9 @@ def job_shape(
         "silenced": silenced,
         "taken_by": taken_by,
         "blocked_by": sorted(blocked_by),
-        "outage": None if outage is None or outage.ended else JobOutageShape(outage.problem, rfc3339(outage.since)),
+        "outage": None
+        if outage is None
+        else JobOutageShape(outage.problem, rfc3339(outage.since), outage.blocked_by != ""),
     }
     return {
         **_IN_ORDER,

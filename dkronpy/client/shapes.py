@@ -762,7 +762,7 @@ class Job(TypedDict):
     """Who has taken its failure; empty if nobody has."""
     blocked_by: list[str]
     """The broken ancestors that keep it from running."""
-    outage: dict[str, str] | None
+    outage: dict[str, Any] | None
     """Null unless it is broken now."""
 
 

@@ -177,7 +177,6 @@ def snapshot(mirror: Mirror, edits: dict[str, Sequence[Edit]], now: int) -> Snap
         notifications={id: notification.value for id, notification in mirror.notifications.items()},
         alarms={name: alarm.value for name, alarm in mirror.alarms.items()},
         silences={id: silence.value for id, silence in mirror.silences.items()},
-        absences={node: record.value for node, record in mirror.table(mirror.keys.absences).items()},
         node_limits=mirror.node_limits,
         reports_sent=frozenset(
             record.value.executions[place].key

@@ -172,8 +172,6 @@ def operations_of(step: Step, keys: Keys) -> list[Operation]:
     operations.extend(Delete(keys.kinds[kind].key(id)) for kind, id in step.done)
     for id, notification in step.notifications.items():
         change(keys.notification(id), notification)
-    for node, absences in step.absences.items():
-        change(keys.absences(node), absences)
     for node, limits in step.node_limits.items():
         change(keys.node_limits(node), limits)
     if step.cursor is not None:

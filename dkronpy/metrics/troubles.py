@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
 from typing import Final, TypeAlias
 
 from prometheus_client.core import GaugeMetricFamily
 
+from dkronpy.catalog.chains import definition
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.silences import ActiveSilences
@@ -14,6 +16,7 @@ from dkronpy.model.job import Job, JobState
 from dkronpy.model.member import Member
 from dkronpy.model.notification import Flapping, Outage, Problem, Urgency
 from dkronpy.model.units import SECOND
+from dkronpy.planning.oncall.chains import is_urgent
 from dkronpy.planning.oncall.patterns import is_flap, with_outage
 from dkronpy.planning.oncall.silences import silencing
 from dkronpy.planning.oncall.timing import is_ripe
@@ -38,7 +41,8 @@ def trouble_gauges(mirror: Mirror, nodes: Sequence[Member], now: int) -> Iterato
     active = ActiveSilences(mirror.silences, now)
     for job, state, silence in _jobs(mirror, active):
         name, level = job.name, job.notify.level.value
-        outage, story = _trouble(job, state, now)
+        urgent = is_urgent(job, partial(definition, mirror), mirror.dependents)
+        outage, story = _trouble(job, state, now, urgent=urgent)
         if outage is not None:
             broken.add_metric((name, level, outage.problem.value), max(now - outage.since, 0) / SECOND)
         if story is not None and story.lasts:
@@ -69,14 +73,14 @@ def _jobs(mirror: Mirror, active: ActiveSilences) -> list[_Row]:
     return [*loud, *quiet, *(row for row in rows(running if mirror.silences else ()) if row[2])][:MAX_JOBS]
 
 
-def _trouble(job: Job, state: JobState, now: int) -> tuple[Outage | None, Flapping | None]:
+def _trouble(job: Job, state: JobState, now: int, *, urgent: bool) -> tuple[Outage | None, Flapping | None]:
     """Return the outage that people would hear of, and the job's flapping. The planner only adds a new outage to the
     flapping when its message is due, which would make each of them look like news until then."""
     outage, flapping = state.outage, state.flapping
     if outage is None or outage.ended or outage.problem is Problem.UNUSUAL or not is_ripe(job, outage, now):
         return None, flapping
-    flapping = with_outage(flapping, outage)
-    return None if is_flap(flapping, outage, now) else outage, flapping
+    flapping = with_outage(flapping, outage, now)
+    return None if not urgent and is_flap(flapping, outage, now) else outage, flapping
 
 
 def _silenced_nodes(mirror: Mirror, nodes: Sequence[Member], now: int) -> GaugeMetricFamily:

@@ -100,6 +100,8 @@ class Trigger(StrEnum):
 
 OF_FIRES = frozenset({Trigger.SCHEDULE, Trigger.BACKFILL})
 """The triggers whose runs belong to a fire."""
+BY_HAND = frozenset({Trigger.MANUAL, Trigger.CREATE, Trigger.BACKFILL})
+"""The triggers with which people try a job, or make up for its runs."""
 
 
 class Reason(StrEnum):

@@ -69,7 +69,7 @@ class Concurrency(StrEnum):
     ALLOW = "allow"
     """Start it alongside the earlier one."""
     FORBID = "forbid"
-    """Skip it, and record the skip with the reason `overlap`."""
+    """Skip it, and record the skip with the reason `overlap`. Only a fire waits, for a backfill's run."""
     QUEUE_ONE = "queue_one"
     """Start it when the earlier one has ended. While it waits, further runs are skipped."""
     QUEUE_NEWEST = "queue_newest"
@@ -473,7 +473,7 @@ class JobState(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Who knows of them."""
     pace: Pace | None = None
     overlaps: int = 0
-    """How many fires in a row were skipped because an earlier run was in flight."""
+    """How many runs were skipped or replaced since the last success."""
     longest: int = 0
     """How long (ns) the longest successful run took."""
     durations: tuple[int, ...] = ()

@@ -170,7 +170,9 @@ class Outage(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     cause: str = ""
     """What other jobs may fail for, too, in words: `db9 can't be reached`. It comes from the output."""
     by_hand: bool = False
-    """Whether people started all of its runs."""
+    """Whether people started all of its runs, or the one that ended it."""
+    newest: Problem | None = None
+    """The problem of the newest run, if that is another one."""
     blocked_by: str = ""
     """The broken job above this one, if that is the reason. `detail` says so in words, and the job has no such run."""
     relapse: bool = False
@@ -195,7 +197,7 @@ class Flapping(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     runs: int = 1
     """The number of all runs since then."""
     longest: int = 0
-    """The most runs in a row that failed within an hour, before the newest outage."""
+    """The most runs in a row that failed before the newest outage."""
     ended: int = 0
     """Since when the job has stayed well; 0 if it hasn't."""
     problem: Problem = Problem.FAILED

@@ -22,8 +22,6 @@ class Heard(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """When the newest message was made."""
     about: int = 0
     """The `due` of the outage that it knows, which changes when that gets worse. 0: it knows that the job flaps."""
-    cause: str = ""
-    """The common cause that it was told."""
     owed: Occasion | None = None
     """During a silence: what it is told afterwards, if the job is still broken."""
     by: str = ""
@@ -62,7 +60,8 @@ class Pace(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
 
 
 class Absences(msgspec.Struct, frozen=True, gc=False):
-    """How long a node's latest short absences `took`, oldest first, and when it `returned` from the last one."""
+    """How long a node's latest short absences `took`, oldest first, and when it `returned` from the last one. Only
+    release 0.3.0 uses this, but its stores and backups must still open."""
 
     took: tuple[int, ...]
     returned: int

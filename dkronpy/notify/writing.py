@@ -14,10 +14,12 @@ from dkronpy.model.units import SECOND
 from dkronpy.notify.details import details, job_url, notes
 from dkronpy.notify.facts import Facts, JobFacts, Presence, topic
 from dkronpy.notify.faults import fault_details, fault_title, is_well
-from dkronpy.notify.message import MAX_SUBJECT, Link, Message, Section, Tone, as_text, clock, counted
+from dkronpy.notify.message import MAX_SUBJECT, Link, Message, Section, Tone, as_text, clock, counted, span
 from dkronpy.notify.one_job import Standing, describe, headline
 from dkronpy.notify.several import sections, summary
 from dkronpy.planning.missing_nodes import listed
+from dkronpy.planning.oncall.patterns import BRIEF, CLOSE, IN_A_ROW
+from dkronpy.planning.oncall.timing import SPACING
 
 # ---- Writes the message of a notification from its facts.
 
@@ -106,15 +108,19 @@ def _unsaid(facts: Facts) -> Iterator[str]:
     if flapping:
         yield (
             f"While {listed(flapping, 'is', 'are')} unreliable, single failures give no message. The next one comes "
-            "when a job fails 5 times in a row or for 3h, when it has not failed for 30h, or as a reminder."
+            f"when a job fails {IN_A_ROW} times in a row or for {span(BRIEF)}, when it has not failed for "
+            f"{span(CLOSE)}, or as a reminder."
         )
     if relapsed := [job.subject.name for job in broken if job.subject.outage.relapse]:
         yield (
             f"{listed(relapsed, 'has', 'have')} broken again soon after a recovery, so the next recovery is only told "
-            "once it has lasted 15m."
+            f"once it has lasted {span(SPACING)}."
         )
     if any(job.subject.outage.cause or job.presence in (Presence.AWAY, Presence.DRAINED) for job in broken):
-        yield "Further jobs that fail for the same reason are collected for up to 15m, unless they are urgent."
+        yield (
+            f"Further jobs that fail for the same reason are collected for up to {span(SPACING)}, "
+            "unless they are urgent."
+        )
 
 
 # ---- A notification as JSON, for programs. Receivers rely on the names: fields may be added, but not removed.

@@ -26,13 +26,13 @@ from dkronpy.model.notification import Alarm, Notification
 from dkronpy.model.order import Inventory, Key, Started
 from dkronpy.model.records import Backfill, Cursor, ImportedRuns, Pause, TriggerRecord
 from dkronpy.model.silence import Silence
-from dkronpy.model.told import Absences
 from dkronpy.model.units import SECOND
 from dkronpy.planning.counters import Folded
 from dkronpy.planning.definitions import Definitions
 from dkronpy.planning.exclusions import Exclusions
 from dkronpy.planning.node_limits import NodeLimits
 from dkronpy.planning.oncall.agenda import Agenda
+from dkronpy.planning.oncall.chains import is_urgent
 from dkronpy.planning.oncall.outbox import Outbox
 from dkronpy.planning.run import Run, RunQueue
 from dkronpy.planning.start_failures import StartFailures
@@ -80,7 +80,6 @@ class Snapshot(msgspec.Struct, frozen=True):
     notifications: Mapping[str, Notification] = {}
     alarms: Mapping[str, Alarm] = {}
     silences: Mapping[str, Silence] = {}
-    absences: Mapping[str, Absences] = {}
     node_limits: Mapping[str, Limits] = {}
     reports_sent: frozenset[Key] = frozenset()
     """Executions whose reports were delivered or given up."""
@@ -174,9 +173,7 @@ class Board(Definitions):
         self.outbox = Outbox(snapshot.channels, snapshot.notifications)
         # Leaders older than notifications drop that field of the cursor.
         notified = snapshot.cursor.notified or max((one.made for one in snapshot.notifications.values()), default=0)
-        self.agenda = Agenda(
-            snapshot.alarms, snapshot.silences, snapshot.absences, notified=notified, after=notify_after
-        )
+        self.agenda = Agenda(snapshot.alarms, snapshot.silences, notified=notified, after=notify_after)
         self.crowded = False
         """Whether the last step had no room left."""
         self.overdue_at = 0
@@ -219,7 +216,8 @@ class Board(Definitions):
                 self.purging[name] = state.purge
             if state.leftovers is not None:
                 self.own_leftovers.append(name)
-        self.agenda.load(self.states, self.team_of, now)
+        self.outbox.give_up_deleted(now)
+        self.agenda.load(self.states, now)
 
     # ---- inputs
 
@@ -278,6 +276,9 @@ class Board(Definitions):
 
     def team_of(self, name: str) -> str:
         return self._teams.of(name, self.known_job(name))
+
+    def is_urgent(self, job: Job) -> bool:
+        return is_urgent(job, self.current, self.dependents)
 
     def kill(self, key: Key, by: str) -> None:
         """End an execution, or cancel a trigger."""
@@ -387,8 +388,6 @@ class Board(Definitions):
         self.candidates = Candidates(members, self.drained, self.spools)
         self.node_limits.forget_others(self.candidates, self.now)
         self.queue.nodes_changed()
-        present = [name for name in self.spools if name not in self.drained]
-        self.agenda.nodes_changed(present, [member.name for member in self.members], self.now)
         # A server that has just restarted may not have met every node yet, so only nodes known to be dead count.
         gone = {member.name for member in self.members if not member.alive}
         for execution in self.ordered():

@@ -9,20 +9,22 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.model.execution import Execution, Reason, State
+from dkronpy.model.execution import BY_HAND, Execution, Reason, State, Trigger
 from dkronpy.model.figures import RunMark
-from dkronpy.model.job import Job, JobState
+from dkronpy.model.job import Job, JobState, JobStatus
 from dkronpy.model.notification import Event, Outage, Problem
 from dkronpy.model.told import Told
 from dkronpy.model.units import SECOND, whole_seconds
 from dkronpy.planning.board import Board
 from dkronpy.planning.counters import KNOWN, usual_duration
+from dkronpy.planning.fires import next_fire
 from dkronpy.planning.missing_nodes import last_node
-from dkronpy.planning.oncall.patterns import is_stale, with_success
+from dkronpy.planning.oncall.patterns import CLOSE, IN_A_ROW, kind_of, with_success
+from dkronpy.planning.oncall.timing import SPACING, is_ripe
 from dkronpy.planning.run import Run
 
-MAX_OVERLAPS: Final = 3
-"""How many fires in a row may be skipped because an earlier run is in flight."""
+MAX_DISPLACED: Final = 3
+"""How many runs in a row must be skipped or replaced before that is an outage, unless the job is urgent."""
 _FRACTION: Final = 10
 """A run is unusually short if it takes less than a tenth of the usual time."""
 _SHORT: Final = 10 * SECOND
@@ -46,38 +48,71 @@ def failing(
     count: int = 1,
     where: Sequence[str] = (),
     cause: str = "",
+    by_hand: bool = False,
 ) -> JobState:
     """Return the job's state with a problem of one run, or of `count` fires. It begins an outage or continues one."""
     if is_silent(board, job):
         return state
     agenda, old, now = board.agenda, state.outage, board.now
     where = (*where[:_NAMED], "") if len(where) > _NAMED else tuple(where or filter(None, [node]))
+    new = Outage(problem, since, agenda.due(now), group, group, count, node, detail)
+    new = replace(new, noticed=now, where=where, cause=cause, by_hand=by_hand)
     if old is None or (old.ended and not _is_resumed(board, job, state, old)):
-        outage = Outage(problem, since, agenda.due(now), group, group, count, node, detail, where=where, cause=cause)
-        state, news = replace(state, told=state.told or Told()), True
+        outage, state = following(board, job, old, new), replace(state, told=state.told or Told())
     else:
         count = 0 if group == old.last else count
-        outage = replace(old, last=group, count=old.count + count, ended=0, recovery_due=0, where=where)
-        news = old.ended > 0 or job in agenda.watched
-        if _is_worse(old, problem, node) or (problem is Problem.FAILED and not node and old.cause not in ("", cause)):
-            cause = "" if old.cause else cause  # so that causes that take turns are news only once
-            outage = replace(outage, problem=problem, node=node, detail=detail, cause=cause, due=agenda.due(now))
-            news = True
-    if news:
+        outage = _continued(old, replace(new, count=count))
+        if _is_ripe(board, job, outage) and not _is_ripe(board, job, old):
+            outage = replace(outage, due=new.due)  # so that it is told even if it is over by then
+    if outage.due == new.due or (old is not None and old.ended) or job in agenda.watched:
         agenda.add((job,), now)
-    if (flapping := state.flapping) is not None and flapping.problem is problem and not node:
+    if outage.count >= IN_A_ROW and not state.flaps:
+        state = replace(state, flapping=None)
+    elif (flapping := state.flapping) is not None and flapping.problem is kind_of(new) and not by_hand:
         state = replace(
             state, flapping=replace(flapping, failures=flapping.failures + count, runs=flapping.runs + count)
         )
-    return replace(state, outage=replace(outage, noticed=now))
+    return replace(state, outage=outage)
+
+
+def _continued(old: Outage, new: Outage) -> Outage:
+    """Return an outage with one more problem. It is due again if that is news."""
+    count, by_hand = old.count + new.count, old.by_hand and new.by_hand
+    if _is_worse(old, new.problem, new.node) or old.blocked_by or by_hand != old.by_hand:
+        return replace(new, since=old.since, group=old.group or new.group, count=count, by_hand=by_hand)
+    return replace(
+        old,
+        last=new.last,
+        count=count,
+        ended=0,
+        recovery_due=0,
+        noticed=new.noticed,
+        where=new.where,
+        cause=new.cause,
+        newest=None if new.problem is old.problem else new.problem,
+    )
+
+
+def following(board: Board, job: str, old: Outage | None, new: Outage) -> Outage:
+    """Return a new outage, marked as a relapse if the one before it has only just ended."""
+    if old is None or old.ended + SPACING <= board.now or old.by_hand or new.by_hand or not _is_ripe(board, job, old):
+        return new
+    known = old.relapse and not _is_worse(old, new.problem, new.node) and not board.outbox.may_have_told(job, old.ended)
+    return replace(new, relapse=True, continues=(old.continues or old.due) if known else 0)
 
 
 def _is_resumed(board: Board, name: str, state: JobState, ended: Outage) -> bool:
-    """Whether a failure continues an outage whose end nobody knows yet: not if failures in a row are what counts.
-    A message says what holds when it is sent, so one that was sent since has told the end."""
+    """Whether a failure continues an outage whose end nobody knows yet. It doesn't if failures in a row are what
+    counts, unless there were enough and that has yet to be told."""
     job = board.known_job(name)
-    in_a_row = state.in_trouble or (job is not None and job.notify.after != "")
-    return board.agenda.is_pending(ended) and not in_a_row and not board.outbox.has_told(name, ended.ended)
+    if job is not None and job.notify.after:
+        return ended.due > board.agenda.notified and is_ripe(job, ended, board.now) and not state.flaps
+    return board.agenda.is_pending(ended) and not state.flaps and not board.outbox.may_have_told(name, ended.ended)
+
+
+def _is_ripe(board: Board, name: str, outage: Outage) -> bool:
+    job = board.known_job(name)
+    return job is None or is_ripe(job, outage, board.now)
 
 
 def is_silent(board: Board, name: str) -> bool:
@@ -102,25 +137,21 @@ def _is_worse(outage: Outage, problem: Problem, node: str) -> bool:
     return _WEIGHT[problem] > _WEIGHT[outage.problem] or (on_its_own and outage.node != "")
 
 
-def recovered(board: Board, state: JobState, job: str) -> JobState:
+def recovered(board: Board, state: JobState, job: str, *, by_hand: bool = False) -> JobState:
     """Return the job's state after a run that succeeded."""
     old, agenda, now = state.outage, board.agenda, board.now
-    if state.overlaps:
-        state = replace(state, overlaps=0)
     if (flapping := state.flapping) is not None:
-        forgotten = is_stale(flapping, now) and (old is None or old.ended > 0)
+        forgotten = not flapping.lasts and now > flapping.failed + CLOSE and job not in agenda.open
         state = replace(state, flapping=None if forgotten else replace(flapping, runs=flapping.runs + 1))
     if job in agenda.awaited:
         agenda.add((job,), now)
-    if old is None or old.ended:
-        return state
+    if old is None or old.ended or (old.blocked_by and state.status_group < old.noticed):
+        return state  # a run from before the job was blocked doesn't end that
     agenda.add((job,), now)
-    if old.cause:
-        agenda.causes.worked(old.cause, board.team_of(job), now)
-        agenda.cause_ended(now)
     # If nobody knows of the outage yet, the message about it also says that it has ended.
     news = old.due <= agenda.notified and old.problem is not Problem.UNUSUAL
-    return replace(state, outage=replace(old, ended=now, recovery_due=agenda.due(now) if news else 0))
+    outage = replace(old, ended=now, recovery_due=agenda.due(now) if news else 0, by_hand=old.by_hand or by_hand)
+    return replace(state, outage=outage)
 
 
 def timed(board: Board, state: JobState, job: str, result: Execution | RunMark) -> JobState:
@@ -135,34 +166,52 @@ def timed(board: Board, state: JobState, job: str, result: Execution | RunMark) 
     return replace(state, pace=pace)
 
 
-def run_failed(board: Board, state: JobState, run: Run, *, killed: bool, cause: str) -> JobState:
-    """Return the job's state after a run that did not succeed everywhere. If it was `killed` on request, that isn't
-    news. `cause` is that of the execution that ended last."""
+def run_failed(board: Board, state: JobState, job: Job, run: Run, *, killed_by: str | None, cause: str) -> JobState:
+    """Return the job's state after a run that did not succeed everywhere. `killed_by` and `cause` are those of the
+    execution that ended last: a person, or "" for a newer run. What a person has ended isn't news."""
     bad = [execution for execution in run.last_attempts() if not execution.success]
-    if killed and all(execution.state is State.KILLED for execution in bad):
-        return state
+    if killed_by is not None and all(execution.state is State.KILLED for execution in bad):
+        if killed_by:
+            return state
+        if all(execution.attempt == 1 for execution in bad):  # otherwise it has failed, and lost its retry
+            return displaced(board, state, job, bad[0], "replaced", "the next run was due before it had finished")
     away = [one.node for one in bad if one.state in (State.LOST, State.MISSED) and one.node not in board.spools]
-    node, where = away[0] if away and len(away) == len(bad) else "", [execution.node for execution in bad]
     return failing(
-        board, state, run.job, Problem.FAILED, run.group, since=run.ended, node=node, where=where, cause=cause
+        board,
+        state,
+        run.job,
+        Problem.FAILED,
+        run.group,
+        since=run.ended,
+        node=away[0] if away and len(away) == len(bad) else "",
+        where=[execution.node for execution in bad],
+        cause=cause,
+        by_hand=run.by_hand,
     )
 
 
-def older_run_failed(board: Board, state: JobState, run: Run, *, killed: bool) -> JobState:
-    """Return the job's state after a run that failed when a newer one had already ended. If the newer one succeeded,
-    the job works, but people still hear of the failure."""
-    works = state.outage is None or state.outage.ended > 0
-    failed = run_failed(board, state, run, killed=killed, cause="")
-    return recovered(board, failed, run.job) if works else failed
+def outdated(board: Board, job: str, before: JobState, after: JobState) -> JobState:
+    """Return the job's state `after` the problem of a run that ended later than a newer one. If the newer one
+    succeeded, the job works, but people still hear of the problem."""
+    works = before.status is JobStatus.SUCCESS and (before.outage is None or before.outage.ended > 0)
+    return recovered(board, after, job) if works else after
 
 
-def did_not_run(board: Board, state: JobState, job: Job, result: Execution) -> JobState:
+def did_not_run(board: Board, state: JobState, job: Job, result: Execution, detail: str = "") -> JobState:
     """Return the job's state after fires that should have run but did not."""
-    node = ""
-    if result.reason in (Reason.NO_TARGET, Reason.NOT_WANTED):
-        node = away_node(board, state, job)
+    lacks_node = result.state is State.MISSED and result.reason == Reason.SUPERSEDED
+    lacks_node = lacks_node or result.reason in (Reason.NO_TARGET, Reason.NOT_WANTED)
     return failing(
-        board, state, job.name, Problem.MISSED, result.group, since=result.fire, node=node, count=result.count
+        board,
+        state,
+        job.name,
+        Problem.MISSED,
+        result.group,
+        since=result.group if result.trigger is Trigger.BACKFILL else result.fire,
+        node=away_node(board, state, job) if lacks_node else "",
+        detail=detail,
+        count=result.count,
+        by_hand=result.trigger in BY_HAND,
     )
 
 
@@ -175,16 +224,41 @@ def away_node(board: Board, state: JobState, job: Job) -> str:
     return absent[0][0] if absent else next(iter(last_node(state, board.candidates)), "")
 
 
-def overlapped(board: Board, state: JobState, result: Execution) -> JobState:
-    """Return the job's state after a fire that was skipped because an earlier run is in flight."""
-    overlaps = state.overlaps + 1
-    state = replace(state, overlaps=overlaps)
-    if overlaps < MAX_OVERLAPS:
+def displaced(board: Board, state: JobState, job: Job, result: Execution, verb: str, why: str) -> JobState:
+    """Return the job's state after a run that was skipped or replaced, as its settings allow. That is an outage once it
+    keeps happening; for an urgent job, as soon as a failure would be."""
+    count = state.overlaps + result.count
+    urgent = result.trigger not in BY_HAND and board.is_urgent(job)
+    state, lasts = replace(state, overlaps=count), covers(state.outage, Problem.MISSED)
+    if not lasts and count < (job.notify.failures if urgent else MAX_DISPLACED):
         return state
-    detail = f"{overlaps} fires in a row were skipped: {_running(board, result.job) or result.error}"
-    return failing(
-        board, state, result.job, Problem.MISSED, result.group, since=result.fire, detail=detail, count=overlaps
-    )
+    noun = "run" if result.attempt else "fire"
+    which = f"{count} {noun}s in a row were" if count > 1 else f"a {noun} was"
+    return did_not_run(board, state, job, result if lasts else replace(result, count=count), f"{which} {verb}: {why}")
+
+
+def overlapped(board: Board, state: JobState, job: Job, result: Execution) -> JobState:
+    """Return the job's state after a fire that was skipped because an earlier run is in flight."""
+    why = _running(board, job.name) or result.error
+    if _is_last_fire(board, job, result):
+        return did_not_run(board, state, job, result, f"its last fire was skipped: {why}")
+    return displaced(board, state, job, result, "skipped", why)
+
+
+def paused(board: Board, state: JobState, job: Job, result: Execution) -> JobState:
+    """Return the job's state after fires that a pause has skipped. Whoever pauses expects that, but may not think of
+    urgent jobs, or of those that never fire again. The fires of a restored backup ran elsewhere."""
+    if board.pause is None or board.pause.restored:
+        return state
+    why = "all scheduling was paused"
+    if _is_last_fire(board, job, result):
+        return did_not_run(board, state, job, result, f"its last fire was skipped: {why}")
+    return displaced(board, state, job, result, "skipped", why) if board.is_urgent(job) else state
+
+
+def _is_last_fire(board: Board, job: Job, result: Execution) -> bool:
+    schedule = board.schedule(job) if result.trigger is Trigger.SCHEDULE and job.scheduled else None
+    return schedule is not None and next_fire(job, schedule, max(result.fire, result.last)) is None
 
 
 def _running(board: Board, job: str) -> str:

@@ -11,6 +11,7 @@ from dkronpy.model.notification import Problem
 from dkronpy.model.units import DAY, SECOND, format_duration, whole_seconds
 from dkronpy.planning.board import Board
 from dkronpy.planning.counters import KNOWN
+from dkronpy.planning.oncall.timing import is_ripe
 from dkronpy.planning.outages import away_node, covers, failing, is_silent
 from dkronpy.planning.run import Run
 from dkronpy.planning.step import Step
@@ -18,11 +19,12 @@ from dkronpy.planning.step import Step
 INTERVAL: Final = 5 * SECOND
 """The time (ns) between two searches."""
 QUEUED: Final = 3600 * SECOND
-"""How much later (ns) than its `grace` a run may start if it has to wait for its turn."""
+"""How much later (ns) than its `grace` a run may start if it has to wait for its turn, and is not urgent."""
 _SHORTEST: Final = 600 * SECOND
 """No run takes too long before this time (ns), unless its job says what to expect."""
 _UNKNOWN: Final = DAY
 """How long (ns) a run may take while the job has run too rarely to show what is usual."""
+_DUE: Final = frozenset({Trigger.SCHEDULE, Trigger.PARENT})
 _TURN: Final = frozenset({Reason.OVERLAP, Reason.GROUP_FULL})
 
 
@@ -42,7 +44,7 @@ def find_overdue(board: Board, step: Step, now: int) -> None:
             if overdue is None:
                 continue
             node = "" if execution.reported or execution.node in board.spools else execution.node
-            if covers(state.outage, overdue[0], node):
+            if _is_known(board, job.name, overdue[0], node, by_hand=run.by_hand):
                 continue
             if not step.room(1):
                 return
@@ -50,10 +52,29 @@ def find_overdue(board: Board, step: Step, now: int) -> None:
             if execution.reason == Reason.NO_TARGET:
                 node = away_node(board, state, job)
             where = [execution.node] if execution.node else []
+            since = run.group if execution.trigger is Trigger.BACKFILL else execution.fire
             state = failing(
-                board, state, job.name, problem, run.group, since=execution.fire, node=node, detail=detail, where=where
+                board,
+                state,
+                job.name,
+                problem,
+                run.group,
+                since=since,
+                node=node,
+                detail=detail,
+                where=where,
+                by_hand=run.by_hand,
             )
             step.set_state(board.states, job.name, state)
+
+
+def _is_known(board: Board, name: str, problem: Problem, node: str = "", *, by_hand: bool = False) -> bool:
+    """Whether the job's outage covers the problem. It doesn't while it waits for failures in a row, which a run that
+    hangs or waits never adds to."""
+    job, outage = board.known_job(name), board.state(name).outage
+    if job is None or outage is None or (outage.by_hand and not by_hand) or not covers(outage, problem, node):
+        return False
+    return job.notify.failures == 1 or is_ripe(job, outage, board.now)
 
 
 def _open_runs(board: Board) -> Iterator[Run]:
@@ -63,7 +84,7 @@ def _open_runs(board: Board) -> Iterator[Run]:
         yield from (board.runs[name, group] for group in groups)
     for name, groups in board.queue.by_job.items():
         for group in groups:
-            if covers(board.state(name).outage, Problem.LATE):
+            if _is_known(board, name, Problem.LATE):
                 break
             yield board.runs[name, group]
 
@@ -79,10 +100,10 @@ def _overdue(board: Board, job: Job, state: JobState, execution: Execution, now:
             earlier = f"earlier runs took at most {whole_seconds(state.longest)}"
             usual = earlier if state.longest else "no earlier run has succeeded"
         return Problem.LONG, f"it has been running for {whole_seconds(took)}; {usual}"
-    if execution.trigger is not Trigger.SCHEDULE or execution.attempt > 1 or execution.reason == Reason.NO_REPORT:
+    if execution.trigger not in _DUE or execution.attempt > 1 or execution.reason == Reason.NO_REPORT:
         return None  # a fire that waits for a report is missed after its own deadline
     late = now - execution.fire
-    if late <= job.grace + (QUEUED if execution.reason in _TURN else 0):
+    if late <= job.grace or (execution.reason in _TURN and late <= job.grace + QUEUED and not board.is_urgent(job)):
         return None
     why = f": {execution.error}" if execution.error else ""
     return Problem.LATE, f"it should have started {whole_seconds(late)} ago{why}"

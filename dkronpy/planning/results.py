@@ -9,6 +9,7 @@ import msgspec
 
 from dkronpy.model.checks import CheckStatus, check_status, is_check
 from dkronpy.model.execution import Execution, Reason, State
+from dkronpy.model.explanation import REPLACED
 from dkronpy.model.job import Job, JobState, JobStatus, RetryTarget
 from dkronpy.model.member import Member
 from dkronpy.model.notification import Problem
@@ -23,7 +24,7 @@ from dkronpy.planning.outages import (
     did_not_run,
     failing,
     oddity,
-    older_run_failed,
+    outdated,
     recovered,
     run_failed,
     timed,
@@ -104,9 +105,9 @@ def _is_check(board: Board, execution: Execution) -> bool:
 
 def end_execution(board: Board, step: Step, result: Execution, now: int, report: Ended | None = None) -> None:
     """Record a result and what follows from it: counters, and a retry or the end of the run."""
-    killed = result.key in board.kills
-    if killed:
-        result = _killed(result, board.kills.pop(result.key))
+    killed_by = board.kills.pop(result.key, None)
+    if killed_by is not None:
+        result = _killed(result, killed_by)
         board.forced.discard(result.key)
         step.done.add(("kills", result.key))
     run = board.runs[result.job, result.group]
@@ -126,7 +127,7 @@ def end_execution(board: Board, step: Step, result: Execution, now: int, report:
             run.put(again)
             heapq.heappush(board.retries, (again.not_before, again.key))
     if run.complete:
-        _end_run(board, step, run, job, killed=killed, odd=odd, cause="" if report is None else report.cause)
+        _end_run(board, step, run, job, killed_by=killed_by, odd=odd, cause="" if report is None else report.cause)
     step.put_run(run)
 
 
@@ -152,9 +153,11 @@ def _next_attempt(
     return again, ""
 
 
-def _end_run(board: Board, step: Step, run: Run, job: Job | None, *, killed: bool, odd: str, cause: str) -> None:
-    """End a run whose last execution has ended: free its place, and set the job's status. `killed` says whether that
-    execution was ended on request, `odd` what is unusual about it, and `cause` why it failed."""
+def _end_run(
+    board: Board, step: Step, run: Run, job: Job | None, *, killed_by: str | None, odd: str, cause: str
+) -> None:
+    """End a run whose last execution has ended: free its place, and set the job's status. `killed_by` says who ended
+    that execution, `odd` what is unusual about it, and `cause` why it failed."""
     board.end_run(run)
     if job is None:
         return
@@ -164,17 +167,19 @@ def _end_run(board: Board, step: Step, run: Run, job: Job | None, *, killed: boo
             step.set_state(board.states, job.name, _after_missed(board, job, first))
         return
     state, status = board.state(job.name), run.status()
+    if status is JobStatus.SUCCESS and state.overlaps:
+        state = msgspec.structs.replace(state, overlaps=0)
     if run.group >= state.status_group:
         newest = min(run.group, board.now)  # a run that started early must not hide later ones
         state = msgspec.structs.replace(state, status=status, status_group=newest, check=run.check())
         if status is not JobStatus.SUCCESS:
-            state = run_failed(board, state, run, killed=killed, cause=cause)
+            state = run_failed(board, state, job, run, killed_by=killed_by, cause=cause)
         elif odd and not covers(state.outage, Problem.LATE):
             state = failing(board, state, job.name, Problem.UNUSUAL, run.group, since=run.ended, detail=odd)
         else:
-            state = recovered(board, state, job.name)
+            state = recovered(board, state, job.name, by_hand=run.by_hand)
     elif status is not JobStatus.SUCCESS:
-        state = older_run_failed(board, state, run, killed=killed)
+        state = outdated(board, job.name, state, run_failed(board, state, job, run, killed_by=killed_by, cause=""))
     if status is JobStatus.SUCCESS and job.ephemeral:
         state = msgspec.structs.replace(state, spent=True)
         board.timeline.remove(job.name)
@@ -200,7 +205,7 @@ def withdraw_if_refused(board: Board, step: Step, job: Job, execution: Execution
         return True
     run.remove(execution.key)
     if run.complete:
-        _end_run(board, step, run, job, killed=False, odd="", cause="")
+        _end_run(board, step, run, job, killed_by=None, odd="", cause="")
     step.put_run(run)
     if run.may_leave_store:
         leave_store(board, step, run)
@@ -221,7 +226,7 @@ def _after_missed(board: Board, job: Job, result: Execution) -> JobState:
     state = board.state(job.name)
     newest = max(result.group, result.last)
     if newest < state.status_group:
-        return state
+        return outdated(board, job.name, state, did_not_run(board, state, job, result))
     state = msgspec.structs.replace(state, status=JobStatus.FAILED, status_group=newest)
     return did_not_run(board, state, job, result)
 
@@ -287,7 +292,7 @@ def _killed(result: Execution, by: str) -> Execution:
     """Return the result of an execution that was to be ended, with who asked for that, or why the leader did it."""
     if result.state is not State.KILLED:
         return result
-    return msgspec.structs.replace(result, ended_by=by, error=result.error if by else "a newer run replaced it")
+    return msgspec.structs.replace(result, ended_by=by, error=result.error if by else REPLACED)
 
 
 def lost(execution: Execution, now: int, error: str, *, check: bool = False) -> Execution:

@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from dkronpy.model.checks import CheckStatus, worst
-from dkronpy.model.execution import Execution, Reason, State
+from dkronpy.model.execution import BY_HAND, Execution, Reason, State
 from dkronpy.model.job import Job, JobStatus
 from dkronpy.model.order import Key
 from dkronpy.model.records import ConcurrencyGroup, RunRecord
@@ -104,6 +104,10 @@ class Run:
     def ran(self) -> bool:
         """Whether anything was meant to run: false for a skipped or missed fire."""
         return any(execution.state.ran for execution in self.executions.values())
+
+    @property
+    def by_hand(self) -> bool:
+        return next(iter(self.executions.values())).trigger in BY_HAND
 
     @property
     def succeeded(self) -> bool:

@@ -116,5 +116,6 @@ def _with_outcome(board: Board, name: str, state: JobState, new: JobState, old: 
             detail=outage.detail,
             where=outage.where,
             cause=outage.cause,
+            by_hand=outage.by_hand,
         )
     return recovered(board, state, name) if works else state

@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.model.execution import OF_FIRES, Execution, Obstacle, Reason, State, Trigger
+from dkronpy.model.execution import BY_HAND, OF_FIRES, Execution, Obstacle, Reason, State, Trigger
 from dkronpy.model.executors import EXTERNAL
 from dkronpy.model.job import CatchupPolicy, Concurrency, Job
 from dkronpy.model.order import Order
@@ -16,7 +16,7 @@ from dkronpy.model.parameter import with_defaults
 from dkronpy.planning.board import Board
 from dkronpy.planning.external_runs import decide_fire, is_reported
 from dkronpy.planning.missing_nodes import MAX_AWAITING, Blocker, await_node, find_nodes, give_up, waits_until
-from dkronpy.planning.outages import MAX_OVERLAPS, overlapped, started_late
+from dkronpy.planning.outages import overlapped, paused, started_late
 from dkronpy.planning.results import count_missed
 from dkronpy.planning.run import Run
 from dkronpy.planning.step import Decision, Dispatch, Step
@@ -152,6 +152,8 @@ def _may_not_queue(board: Board, job: Job, blocker: Blocker, trigger: Trigger, *
         else:
             queued, most = queued - fires, max(most, MAX_TRIGGERED)
     match job.concurrency:
+        case Concurrency.FORBID if not queued and trigger is Trigger.SCHEDULE and _only_backfills(board, job):
+            return None  # making up for the past must not cost today's run
         case Concurrency.FORBID if queued or blocker.reason is Reason.OVERLAP:
             return overlap
         case Concurrency.QUEUE_ONE if queued:
@@ -164,6 +166,12 @@ def _may_not_queue(board: Board, job: Job, blocker: Blocker, trigger: Trigger, *
             return Blocker(Reason.QUEUE_FULL, f"{queued} of {most} runs wait")
         case _:
             return None
+
+
+def _only_backfills(board: Board, job: Job) -> bool:
+    """Whether the job has runs in flight, and a backfill has started all of them."""
+    runs = [board.runs[job.name, group] for group in board.in_flight.get(job.name, ())]
+    return {one.trigger for run in runs for one in run.executions.values()} == {Trigger.BACKFILL}
 
 
 def launch(board: Board, step: Step, job: Job, decided: Execution, nodes: list[str]) -> None:
@@ -205,17 +213,20 @@ def _record(board: Board, step: Step, result: Execution) -> None:
     step.results.append((result, None))
     if result.left_out:
         count_missed(board, step, result)
-    elif result.reason in _OVERLAPS and result.trigger is Trigger.SCHEDULE and not _awaits_place(board, result):
-        state = board.state(result.job)
-        if state.overlaps < MAX_OVERLAPS:
-            step.set_state(board.states, result.job, overlapped(board, state, result))
+    elif result.trigger not in BY_HAND and (job := board.job_of(result)) is not None:
+        state = before = board.state(job.name)
+        if result.reason == Reason.PAUSED:
+            state = paused(board, state, job, result)
+        elif result.reason in _OVERLAPS and (board.is_urgent(job) or not _awaits_place(board, job, result)):
+            state = overlapped(board, state, job, result)
+        if state is not before:
+            step.set_state(board.states, job.name, state)
 
 
-def _awaits_place(board: Board, skipped: Execution) -> bool:
+def _awaits_place(board: Board, job: Job, skipped: Execution) -> bool:
     """Whether a fire was skipped because the one run that may wait has no place in a concurrency group yet. The job
     then runs as often as its group allows, which is no fault."""
-    waiting, job = board.queue.by_job.get(skipped.job), board.jobs.get(skipped.job)
-    if not waiting or job is None or (skipped.reason == Reason.QUEUE_FULL and job.queue_limit > 1):
+    if job.name not in board.queue.by_job or (skipped.reason == Reason.QUEUE_FULL and job.queue_limit > 1):
         return False
     blocker = find_blocker(board, job, new=False)
     return blocker is not None and blocker.reason is Reason.GROUP_FULL

@@ -16,7 +16,6 @@ from dkronpy.model.limits import Limits
 from dkronpy.model.notification import Notification
 from dkronpy.model.order import Ended, Inventory, Key, Kill, Order, Rejected, Started
 from dkronpy.model.records import Backfill, Cursor, RunRecord, TriggerRecord
-from dkronpy.model.told import Absences
 from dkronpy.planning.run import Run
 
 # ---- What has happened since the last plan.
@@ -144,7 +143,6 @@ class Step:
     done: set[tuple[str, Any]] = field(default_factory=set[tuple[str, Any]])
     """Records of others that the leader has dealt with: to be deleted, as (kind, id)."""
     notifications: dict[str, Notification | None] = field(default_factory=dict)
-    absences: dict[str, Absences | None] = field(default_factory=dict)
     node_limits: dict[str, Limits | None] = field(default_factory=dict)
     cursor: Cursor | None = None
     orders: list[Dispatch] = field(default_factory=list)
@@ -171,7 +169,7 @@ class Step:
 
     @property
     def changes(self) -> int:
-        own = len(self._runs) + len(self.states) + len(self.triggers) + len(self.notifications) + len(self.absences)
+        own = len(self._runs) + len(self.states) + len(self.triggers) + len(self.notifications)
         return own + len(self.node_limits) + len(self.done)
 
     @property

@@ -19,7 +19,7 @@ class Teams:
 
     def __init__(self, roles: Iterable[Role] = ()) -> None:
         self._roles = sorted((role for role in roles if not role.for_all), key=lambda role: role.name)
-        self._claims = [pattern for role in self._roles for pattern in _claims(role)]
+        self._claims = [pattern for role in self._roles for pattern in role.claims]
 
     def of(self, name: str, job: Job | None) -> str:
         """Return the team of a job: the names of all these roles that cover it; "" if none does. So no role can make a
@@ -58,11 +58,6 @@ class Teams:
             if (old is None or name not in old.concurrency_groups) and not self.may_join(role, name):
                 message = _not_yours(role, "concurrency_groups", role.concurrency_groups, name, "group")
                 yield f"concurrency_groups.{index}", message
-
-
-def _claims(role: Role) -> list[str]:
-    """Return the patterns of the names that belong to a role's team. One that fits every name claims none."""
-    return [pattern for pattern in role.jobs if pattern.strip("*")]
 
 
 def _attracted(job: Job, channels: Mapping[str, Channel]) -> list[str]:

@@ -33,7 +33,7 @@ def test_an_alarm_and_its_end_pass(world: OnCall, name: str) -> None:
 def test_a_node_that_is_down_is_told_although_the_message_about_its_jobs_waits(world: OnCall) -> None:
     world.job("pinned", "1m", fails=False, tags={"node": "n2"})
     world.run(2 * MINUTE)
-    world.reboot("n2", 10 * MINUTE)
+    world.reboot("n2", 20 * MINUTE)
     world.run(2 * MINUTE)
     assert world.said()[1:] == [[("node/n2", Problem.FAULT, False)], [("node/n2", Problem.FAULT, True)]]
 

@@ -49,7 +49,7 @@ def test_leaders_that_die_lose_no_message_and_repeat_only_the_one_on_its_way(see
     assert last == {f"job{number}": True for number in range(12)}
 
 
-def test_jobs_that_fail_with_their_node_are_one_message() -> None:
+def test_jobs_that_fail_with_their_node_are_two_messages_and_two_when_it_is_back() -> None:
     world = Watched(nodes=2)
     for number in range(300):
         world.put(Job(f"job{number:03}", schedule=f"@every {60 + number}s", tags={"node": "n2"}))
@@ -60,11 +60,15 @@ def test_jobs_that_fail_with_their_node_are_one_message() -> None:
     ((_, notification),) = world.received
     assert notification.more + len(notification.subjects) > 50
     assert {subject.outage.node for subject in notification.subjects} == {"n2"}
+    world.run(5 * MINUTE, tick=5 * SECOND)
     world.nodes["n2"] = gone
     world.crash()
-    world.run(15 * MINUTE, tick=5 * SECOND)
-    (_, (_, notification)) = world.received
-    assert all(subject.outage.ended for subject in notification.subjects)
+    world.run(7 * MINUTE, tick=5 * SECOND)
+    world.pause(on=True)  # only to save time
+    world.run(HOUR, tick=10 * MINUTE)
+    messages = [one for _, one in world.received]
+    assert [{subject.ended > 0 for subject in one.subjects} for one in messages] == [{False}, {False}, {True}, {True}]
+    assert sum(one.more + len(one.subjects) for one in messages) == 600
 
 
 @pytest.mark.parametrize("problem", [Problem.FAILED, Problem.LONG])
@@ -132,7 +136,11 @@ def test_people_hear_of_a_job_although_they_know_that_its_node_is_gone() -> None
     world.run(10 * MINUTE, tick=5 * SECOND)
     world.crash()
     world.run(2 * HOUR, tick=5 * SECOND)
-    assert world.said() == [[("node/n2", Problem.FAULT, False)], [("first", Problem.MISSED, False)]]
+    assert world.said() == [
+        [("node/n2", Problem.FAULT, False)],
+        [("first", Problem.MISSED, False)],
+        [("second", Problem.MISSED, False)],
+    ]
 
 
 def test_people_hear_each_time_that_a_node_is_gone_for_long_and_that_it_is_back() -> None:
@@ -223,7 +231,7 @@ def test_each_owner_hears_that_a_node_is_away() -> None:
     assert [notification.address for _, notification in world.received] == ["a@example.com", "b@example.com"]
 
 
-def test_a_node_that_was_back_before_people_heard_of_it_is_reported_when_it_is_away_again() -> None:
+def test_a_missed_run_is_told_although_its_node_is_back_before_the_message() -> None:
     world = Watched(nodes=2)
     world.put(Job("job", schedule="@every 1h", tags={"node": "n2"}, notify=Notify(on=(Event.FAILURE,))))
     world.fail_rate, world.duration = 0.0, 0
@@ -233,10 +241,10 @@ def test_a_node_that_was_back_before_people_heard_of_it_is_reported_when_it_is_a
     assert world.said() == []
     world.reconnect(gone)
     world.run(HOUR, tick=5 * SECOND)
-    assert world.said() == []
+    assert world.said() == [[("job", Problem.MISSED, False)]]
     world.cut_off("n2")
     world.run(2 * HOUR, tick=5 * SECOND)
-    assert world.said() == [[("job", Problem.MISSED, False)]]
+    assert world.said() == [[("job", Problem.MISSED, False)]] * 2
 
 
 def test_a_job_without_a_node_is_reported_within_its_grace() -> None:

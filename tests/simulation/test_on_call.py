@@ -175,27 +175,54 @@ def test_a_new_channel_hears_what_is_broken() -> None:
 BEGINNING = ["sync fails", "sync works", "sync fails", "sync works", "sync flaps"]
 
 
-def test_a_job_that_flaps_is_one_message_and_ever_rarer_reminders_until_it_stays_well() -> None:
+def test_a_job_that_flaps_is_one_message_and_a_weekly_reminder_until_it_stays_well() -> None:
     world = hourly()
     play(world, "sync", "x..." * 60)
-    assert world.news() == [*BEGINNING, *["sync reminder"] * 3]
-    assert [(time - world.times[4]) // DAY for time in world.times[5:]] == [1, 3, 7]
+    assert world.news() == [*BEGINNING, "sync reminder"]
+    assert [(time - world.times[4]) // DAY for time in world.times[5:]] == [6]
     assert {time % DAY // HOUR for time in world.times[5:]} == {9}
     flapping = world.received[-1][1].subjects[0].flapping
     assert 3.5 < flapping.runs / flapping.failures <= 4
-    play(world, "sync", "." * 72)
-    assert world.news()[8:] == ["sync is well"]
+    play(world, "sync", "." * 28)
+    assert world.news()[6:] == ["sync is well"]
     assert not world.store.states["sync"].in_trouble
 
 
 def test_a_job_that_flaps_and_then_stays_broken_is_told() -> None:
     world = hourly()
-    play(world, "sync", "x.x.x.xxxx")
+    play(world, "sync", "x.x.x.xxx")
     assert world.news() == BEGINNING
     play(world, "sync", "x.")
     assert world.news()[5:] == ["sync fails", "sync works"]
     play(world, "sync", "x.x.")
     assert world.news()[7:] == ["sync flaps"]
+
+
+def test_a_frequent_job_that_flaps_is_told_when_five_runs_in_a_row_fail() -> None:
+    world = OnCall()
+    world.job("sync", "20m", fails=False)
+    world.run(10 * MINUTE)
+    play(world, "sync", "x.x.x.xxxx", 20 * MINUTE)
+    assert world.news() == BEGINNING
+    play(world, "sync", "x", 20 * MINUTE)
+    assert world.news() == [*BEGINNING, "sync fails"]
+
+
+@pytest.mark.parametrize(("notify", "last"), [(Notify(), "sync flaps"), (URGENT, "sync works")])
+def test_a_job_that_fails_every_few_minutes_gives_three_messages_in_a_quarter_of_an_hour(notify, last) -> None:
+    world = OnCall()
+    world.job("sync", "2m", fails=False, notify=notify)
+    world.run(MINUTE)
+    play(world, "sync", "x." * 4, 2 * MINUTE)
+    assert world.news() == BEGINNING[:3]
+    world.run(20 * MINUTE)
+    assert world.news()[3:] == [last]
+
+
+def test_each_outage_of_an_urgent_job_is_told() -> None:
+    world = hourly(notify=URGENT)
+    play(world, "sync", "x." * 5)
+    assert world.news() == ["sync fails", "sync works"] * 5
 
 
 def test_a_job_that_flaps_and_then_hangs_is_told() -> None:
@@ -229,43 +256,34 @@ def test_each_failure_of_a_daily_job_is_told() -> None:
 # ---- common causes
 
 
-def test_jobs_that_fail_for_one_database_are_one_message_and_one_when_it_is_back() -> None:
+def test_jobs_that_fail_for_one_database_are_collected_and_all_named() -> None:
     world = OnCall()
-    for minutes in range(7, 57, 5):
-        world.job(f"job{minutes}", f"{minutes}m")
-    world.failing = dict.fromkeys(world.failing, DATABASE)
-    world.run(HOUR)
+    for minute in range(1, 13):
+        world.put(Job(f"job{minute}", schedule=f"{minute} * * * *"))
+    world.failing = dict.fromkeys(world.store.jobs, DATABASE)
+    world.run(5 * MINUTE)
     world.crash()
-    world.run(HOUR)
+    world.run(50 * MINUTE)
     world.failing.clear()
-    world.run(3 * HOUR)
-    first, second = world.news()
-    assert second == first.replace("fails", "works")
+    world.run(2 * HOUR)
+    first, others, *recoveries = world.news()
+    assert f"{first}, {others}".count("fails") == 12
+    assert recoveries == [first.replace("fails", "works"), others.replace("fails", "works")]
+    assert (world.times[1] - world.times[0], world.times[3] - world.times[2]) == (15 * MINUTE, HOUR)
 
 
-def test_a_job_that_the_database_has_cost_its_only_run_is_told_when_the_database_is_back() -> None:
+@pytest.mark.parametrize(("later", "news"), [(HOUR, ["often fails", "often works"]), (0, ["often failed and works"])])
+def test_a_cause_that_is_known_hides_no_short_outage(later: int, news: list[str]) -> None:
     world = OnCall()
-    world.job("often")
-    world.put(Job("backup", schedule="@manually"))
-    world.failing = {"often": DATABASE, "backup": DATABASE}
-    world.run(20 * MINUTE)
-    world.trigger("backup")
-    world.run(HOUR)
-    world.failing.clear()
-    world.run(HOUR)
-    assert world.news() == ["often fails", "backup fails, often works"]
-
-
-@pytest.mark.parametrize("cause", ["", DATABASE])
-def test_a_job_that_still_fails_when_the_others_work_again_is_told(cause: str) -> None:
-    world = OnCall()
-    world.job("often")
-    world.job("other", "30m")
-    world.failing = {"often": DATABASE, "other": DATABASE}
-    world.run(40 * MINUTE)
-    world.failing = {"other": cause}
-    world.run(25 * MINUTE)
-    assert world.news() == ["often fails", "often works", "other fails"]
+    world.put(Job("daily", schedule="1 8 * * *", timezone="UTC"))
+    world.job("often", "1m", fails=False)
+    world.failing["daily"] = DATABASE
+    world.run(3 * MINUTE + later)
+    world.failing["often"] = DATABASE
+    world.run(8 * MINUTE)
+    del world.failing["often"]
+    world.run(7 * MINUTE)
+    assert world.news() == ["daily fails", *news]
 
 
 def test_an_urgent_job_is_told_although_its_cause_is_known() -> None:
@@ -277,49 +295,36 @@ def test_an_urgent_job_is_told_although_its_cause_is_known() -> None:
     assert world.news() == ["often fails", "payroll fails"]
 
 
-def test_a_job_is_told_when_the_one_that_stood_for_its_cause_is_disabled() -> None:
-    world = OnCall()
-    often = world.job("often")
-    world.job("other", "30m")
-    world.failing = dict.fromkeys(world.failing, DATABASE)
-    world.run(40 * MINUTE)
-    world.put(msgspec.structs.replace(often, disabled=True))
-    world.run(5 * MINUTE)
-    assert world.news() == ["often fails", "other fails"]
-
-
 def rebooting() -> OnCall:
-    """Return a cluster that has seen n2 reboot once. `received` is empty again."""
+    """Return a cluster that has seen n2 reboot three times. `received` is empty again."""
     world = OnCall(nodes=2)
-    world.job("often", "2m", fails=False, tags={"node": "n2"})
+    world.job("often", "5m", fails=False, tags={"node": "n2"})
     world.run(10 * MINUTE)
-    world.reboot("n2", 8 * MINUTE)
-    world.run(HOUR)
-    assert world.news() == ["often fails", "often works"]
+    for _ in range(3):
+        world.reboot("n2", 8 * MINUTE)
+        world.run(DAY, tick=MINUTE)
+    assert world.news() == [message.replace("sync", "often") for message in BEGINNING]
     world.received.clear()
-    world.crash()
-    world.run(MINUTE)
     return world
 
 
-def test_a_node_that_is_back_within_its_usual_time_is_no_message() -> None:
+def test_a_node_that_reboots_every_night_gives_no_more_messages_until_it_stays_away() -> None:
     world = rebooting()
-    for minutes in (6, 9, 7):
-        world.reboot("n2", minutes * MINUTE)
-        world.run(HOUR)
+    world.reboot("n2", 9 * MINUTE)
+    world.run(HOUR)
     assert world.news() == []
-    world.cut_off("n2")
-    world.run(17 * MINUTE)
-    assert world.news() == ["often fails"]
+    world.reboot("n2", 30 * MINUTE)
+    assert world.news() == ["node/n2 fails", "often fails"]
 
 
-def test_a_job_that_misses_its_daily_run_during_a_usual_reboot_is_told() -> None:
+def test_nightly_reboots_hide_neither_a_missed_daily_run_nor_a_failure() -> None:
     world = rebooting()
     world.put(Job("daily", schedule="2 12 * * *", timezone="UTC", tags={"node": "n2"}))
     world.run(12 * HOUR - world.now % DAY)
     world.reboot("n2", 8 * MINUTE)
     world.run(5 * MINUTE)
-    assert world.news() == ["daily fails"]
+    play(world, "often", "x", 5 * MINUTE)
+    assert world.news() == ["daily fails", "often fails"]
 
 
 # ---- silences

@@ -220,7 +220,7 @@ def test_the_story_has_what_a_switch_could_lose() -> None:
     assert said["mended"] == said["slow-bad"] == said["stuck"] == ["fails", "works"]
     assert (said["brief"], said["taken"]) == (["failed and works"], ["fails"])
     assert said["broken"][:2] == ["fails", "reminder"]
-    assert "flaps" in said["red-flaps"]
+    assert (said["red-flaps"], found["states/red-flaps"]["flapping"]["outages"]) == (["fails", "works", "fails"], 3)
     assert (found["silences/taken"]["by"], found["told/red-flaps"][0][1]) == ("bob", "red")
     assert [len(found[f"runs/{job}"]) for job in ("child", "both", "past", "once")] == [1, 1, 5, 1]
     assert "jobs/once" not in found

@@ -26,7 +26,6 @@ from dkronpy.model.notification import Alarm, Notification
 from dkronpy.model.order import Ended, ExecutionStatus, Inventory, Key, Started
 from dkronpy.model.records import Backfill, Cursor, ImportedRuns, Pause, RunRecord, TriggerRecord
 from dkronpy.model.silence import Silence
-from dkronpy.model.told import Absences
 from dkronpy.planning.board import Board, Snapshot
 from dkronpy.planning.clock_correction import (
     adopted_definitions,
@@ -71,7 +70,6 @@ class Records:
     notifications: dict[str, Notification] = field(default_factory=dict)
     alarms: dict[str, Alarm] = field(default_factory=dict)
     silences: dict[str, Silence] = field(default_factory=dict)
-    absences: dict[str, Absences] = field(default_factory=dict)
     node_limits: dict[str, Limits] = field(default_factory=dict)
 
 
@@ -249,7 +247,6 @@ class World:
                 notifications=store.notifications,
                 alarms=store.alarms,
                 silences=store.silences,
-                absences=store.absences,
                 node_limits=store.node_limits,
             ),
             epoch=self.epoch,
@@ -377,7 +374,6 @@ class World:
         _apply(store.states, step.states)
         _apply(store.triggers, step.triggers)
         _apply(store.notifications, step.notifications)
-        _apply(store.absences, step.absences)
         _apply(store.node_limits, step.node_limits)
         for kind, id in step.done:
             if kind in ("kills", "silences"):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import heapq
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from itertools import chain
 from typing import Final
@@ -11,9 +11,9 @@ from typing import Final
 from dkronpy.model.job import JobState
 from dkronpy.model.notification import Alarm, Notification, Outage, Subject, node_of_alarm
 from dkronpy.model.silence import Silence
-from dkronpy.model.told import Absences, Receiver
+from dkronpy.model.told import Receiver
 from dkronpy.model.units import SECOND
-from dkronpy.planning.oncall.causes import Causes
+from dkronpy.planning.oncall.outbox import LastWords
 from dkronpy.planning.oncall.silences import silencing
 
 _FIRST_LOOK: Final = 10 * SECOND
@@ -28,6 +28,8 @@ class Round:
     began: int
     jobs: list[str]
     """Those that are still to be reviewed, the next one last."""
+    last_words: Mapping[str, LastWords] = field(default_factory=dict[str, LastWords])
+    """By job, as they were when it began."""
     news: dict[Receiver, list[Subject]] = field(default_factory=dict[Receiver, list[Subject]])
 
 
@@ -39,14 +41,12 @@ class Agenda:
         self,
         alarms: Mapping[str, Alarm],
         silences: Mapping[str, Silence],
-        absences: Mapping[str, Absences],
         *,
         notified: int,
         after: int,
     ) -> None:
         self.alarms = dict(alarms)
         self.silences = dict(silences)
-        self.causes = Causes(absences)
         self.notified = notified
         self.after = after
         self.round: Round | None = None
@@ -57,9 +57,7 @@ class Agenda:
         self.open: set[str] = set()
         """Jobs that are in trouble, or that somebody believes to be."""
         self.watched: set[str] = set()
-        """Those of them whose next failure may be news, or the end of their cause."""
-        self._cause_ended = False
-        """Whether the next round looks at all of those."""
+        """Those of them whose next failure may be news."""
         self.awaited: set[str] = set()
         """Jobs whose next success may end a silence."""
         self._of_job: dict[str, list[Silence]] = {}
@@ -72,15 +70,11 @@ class Agenda:
         self.finished: list[tuple[str, str]] = []
         """Alarms and silences to delete once the round is written, as (kind, id)."""
 
-    def load(self, states: Mapping[str, JobState], team_of: Callable[[str], str], now: int) -> None:
+    def load(self, states: Mapping[str, JobState], now: int) -> None:
         """Find what is open when a server becomes the leader."""
-        for name, state in states.items():
-            if (outage := state.outage) is not None and outage.cause and outage.ended:
-                self.causes.worked(outage.cause, team_of(name), outage.ended)
         for name, state in states.items():
             if self._is_open(state) or name in self.awaited:
                 self.pending[name] = None
-                self._load_causes(state, team_of(name))
         if self.pending or self.alarms or self.silences:
             self._wait(now + min(self.after, _FIRST_LOOK))
 
@@ -92,14 +86,6 @@ class Agenda:
             or (told is not None and (told.round > self.notified or len(told.after.heard) > 0))
             or (state.pace is not None and state.pace.noticed > (0 if told is None else told.after.trend))
         )
-
-    def _load_causes(self, state: JobState, team: str) -> None:
-        outage = state.outage
-        if state.told is None or outage is None or outage.ended or self.causes.over(outage, team):
-            return
-        for heard in state.told.at(self.notified).heard:
-            if heard.cause:
-                self.causes.tell(heard.cause, team, heard.receiver, heard.said)
 
     # ---- inputs
 
@@ -140,17 +126,6 @@ class Agenda:
         if self.alarms:
             self._wait(now + self.after)
 
-    def nodes_changed(self, present: Iterable[str], known: Iterable[str], now: int) -> None:
-        """Note which of the `known` nodes are in session and not drained."""
-        if self.causes.nodes_changed(present, known, now):
-            self.cause_ended(now)
-
-    def cause_ended(self, now: int) -> None:
-        """Look at the watched jobs in the next round. Thousands of jobs may each report this."""
-        if self.watched:
-            self._cause_ended = True
-            self._wait(now + self.after)
-
     def _wait(self, until: int) -> None:
         self._at = until if self._at is None else min(until, self._at)
 
@@ -159,7 +134,7 @@ class Agenda:
     @property
     def is_busy(self) -> bool:
         """Whether a round goes on, or records have to be written."""
-        return self.round is not None or len(self.finished) > 0 or len(self.causes.unwritten) > 0
+        return self.round is not None or len(self.finished) > 0
 
     def look_again(self, name: str, at: int | None) -> None:
         """Set when to look at a job again, or with "" at alarms and silences."""
@@ -177,21 +152,20 @@ class Agenda:
         times = [self._heap[0][0]] if self._heap else []
         return min(times if self._at is None else [*times, self._at], default=None)
 
-    def begin_round(self, states: Mapping[str, JobState], now: int) -> None:
+    def begin_round(self, states: Mapping[str, JobState], now: int) -> Round:
         """Begin a round with everything that is pending or due."""
         while self._heap and self._heap[0][0] <= now:
             at, name = heapq.heappop(self._heap)
             if self._looks.get(name) == at:
                 del self._looks[name]
                 self.pending[name] = None
-        if self._cause_ended:
-            self.pending.update(dict.fromkeys(self.watched))
         jobs = [name for name in reversed(self.pending) if name]
         self.pending.clear()
-        self._at, self._cause_ended = None, False
+        self._at = None
         outages = (states[name].outage for name in jobs if name in states)
         dues = (max(outage.due, outage.recovery_due) for outage in outages if outage is not None)
         self.round = Round(max(now, self.notified + 1, max(dues, default=0)), now, jobs)
+        return self.round
 
     # ---- silences
 

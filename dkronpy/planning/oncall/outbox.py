@@ -4,16 +4,18 @@ from __future__ import annotations
 
 from collections import Counter, deque
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
 
 from dkronpy.model.channel import Channel
-from dkronpy.model.notification import Notification, Occasion, Problem, Subject
+from dkronpy.model.notification import OWNER, Notification, Occasion, Problem, Subject
 from dkronpy.model.told import Receiver
 from dkronpy.model.units import DAY, HOUR, MINUTE, SECOND
+from dkronpy.planning.oncall.recipients import defaults
 from dkronpy.planning.oncall.silences import quiet_until
+from dkronpy.planning.oncall.timing import SPACING
 
 MAX_SUBJECTS: Final = 100
 """How many jobs a notification lists."""
@@ -30,6 +32,15 @@ _IMMINENT: Final = 3 * SECOND
 """A notification that is due within this time (ns) may be on its way before a change is committed."""
 _OF_OWNER: Final = Channel()
 """The rules for mails to owners."""
+LastWords = dict[Receiver, tuple[Notification, Subject]]
+
+
+class _Story(NamedTuple):
+    """What news about several jobs has in common."""
+
+    cause: str
+    """A node that is away, or what their outputs name."""
+    good: bool
 
 
 class Delivery(msgspec.Struct, frozen=True):
@@ -47,11 +58,15 @@ class Outbox:
 
     def __init__(self, channels: Mapping[str, Channel], notifications: Mapping[str, Notification]) -> None:
         self.channels = dict(channels)
+        self.changed: dict[str, int] = {}
+        """When (ns) this leader saw each channel change."""
         self.notifications = {id: notifications[id] for id in sorted(notifications)}
         """By id, oldest first."""
         self.unwritten: dict[str, None] = {}
         """Ids of notifications that are new, changed or deleted."""
         self.deliveries: deque[Delivery] = deque()
+        self.forwarded = [one.name for old in notifications.values() for one in old.subjects if one.instead_of]
+        """Jobs whose news went to default channels, which the agenda has yet to learn."""
 
     def channel(self, name: str) -> Channel:
         """Return a channel, or the rules for `owner`."""
@@ -61,25 +76,40 @@ class Outbox:
         """Note that a channel has changed, which may have repaired it. Give up what was to be sent to a deleted one."""
         if channel is None:
             self.channels.pop(name, None)
-            for id, notification in self._to((name, "")):
-                if not notification.ended:
-                    self._put(id, replace(notification, ended=now, error="the channel was deleted"))
+            self.give_up_deleted(now)
             return
-        self.channels[name] = channel
+        self.channels[name], self.changed[name] = channel, now
         for id, notification in self._waiting((name, ""), now):
             if notification.attempts or notification.digest:
                 quiet = quiet_until(channel.quiet, now) if notification.digest else 0
                 self._put(id, replace(notification, not_before=max(quiet, now)))
 
-    def has_told(self, job: str, since: int) -> bool:
-        """Whether a message about the job was sent at this time (ns) or later."""
-        recent = (one for one in self.notifications.values() if one.ended >= since)
+    def give_up_deleted(self, now: int) -> None:
+        """Give up what was to be sent to channels that no longer exist."""
+        for id, one in list(self.notifications.items()):
+            if not one.ended and one.channel != OWNER and one.channel not in self.channels:
+                self._put(id, given_up := replace(one, ended=now, error="the channel was deleted"))
+                self._forward(given_up, now)
+
+    def may_have_told(self, job: str, since: int) -> bool:
+        """Whether a message about the job was sent at this time (ns) or later, or may be on its way. It says what held
+        then."""
+        recent = (one for one in self.notifications.values() if not 0 < one.ended < since)
         return any(subject.name == job for notification in recent for subject in notification.subjects)
 
-    def limit_delays(self, channel: str, node: str, now: int) -> bool:
-        """Whether the news that jobs fail because this node is away waits for the channel's limit."""
-        delayed = (one for _, one in self._waiting((channel, ""), now) if not one.attempts and not one.digest)
-        return any(subject.outage.node == node for notification in delayed for subject in notification.subjects)
+    def last_words(self) -> dict[str, LastWords]:
+        """Return the newest message about each job, also if it still waits."""
+        newest: dict[str, LastWords] = {}
+        for notification in sorted(self.notifications.values(), key=lambda one: (not one.ended, one.ended)):
+            receiver = _receiver(notification)
+            for subject in notification.subjects:
+                if subject.outage.of_job and subject.trend is None:
+                    newest.setdefault(subject.name, {})[receiver] = notification, subject
+        return newest
+
+    def delays(self, receiver: Receiver, key: str, now: int) -> bool:
+        """Whether news waits because it was not urgent."""
+        return any(one.key == key and not one.urgent for _, old in self._waiting(receiver, now) for one in old.subjects)
 
     def _put(self, id: str, notification: Notification | None) -> None:
         if notification is None:
@@ -115,18 +145,23 @@ class Outbox:
         channel = self.channel(receiver[0])
         quiet, recent = quiet_until(channel.quiet, now), self._recent(receiver, team, now)
         by_time: dict[int, list[Subject]] = {}
+        collected = self._collected(receiver, team, now)
+        limited: set[int] = set()
         for subject in subjects:
             times = recent.get(subject.owner, ()) if _is_limited(subject) else ()
             full = times[-channel.limit] + HOUR if len(times) >= channel.limit else 0
-            calming = channel.keeps_incidents and subject.calms
-            by_time.setdefault(0 if subject.urgent or calming else max(quiet, full), []).append(subject)
+            at_once = subject.urgent or (channel.keeps_incidents and subject.calms)
+            time = max(quiet, full) or collected.get(_story(subject), 0)
+            by_time.setdefault(0 if at_once else time, []).append(subject)
+            limited.add(full)
         for time, group in by_time.items():
             used = (len(recent.get(subject.owner, ())) for subject in group if _is_limited(subject))
             last = channel.limit > 1 and channel.limit - 1 in used
             blank = Notification(
                 receiver[0], now, (), receiver[1], last=last, not_before=time, digest=0 < quiet == time
             )
-            waiting = self._joinable(receiver, team, group, time, now) if time else None
+            owners = {subject.owner for subject in group if time in limited}
+            waiting = self._joinable(receiver, team, owners, time, now) if time else None
             self._fill(*(waiting or ("", blank)), group)
 
     def _withdraw(self, id: str, outdated: Container[tuple[str, bool]]) -> None:
@@ -146,14 +181,24 @@ class Outbox:
                     recent.setdefault(owner, []).append(notification.made)
         return recent
 
+    def _collected(self, receiver: Receiver, team: str, now: int) -> dict[_Story | None, int]:
+        """Return until when (ns) news is collected about each cause that the receiver has just been told of."""
+        times: dict[_Story | None, int] = {}
+        for _, one in self._to(receiver):
+            on_its_way = not one.ended and now - MINUTE < one.not_before <= now + _IMMINENT
+            sent = one.ended if one.sent else now if on_its_way else 0
+            if sent + HOUR > now and one.team == team:
+                for story in filter(None, map(_story, one.subjects)):
+                    times[story] = max(times.get(story, 0), sent + (HOUR if story.good else SPACING))
+        return {story: time for story, time in times.items() if time > now}
+
     def _joinable(
-        self, receiver: Receiver, team: str, subjects: Sequence[Subject], time: int, now: int
+        self, receiver: Receiver, team: str, owners: Container[str], time: int, now: int
     ) -> tuple[str, Notification] | None:
-        """Return a notification of the team that waits for the same reason as subjects that must wait until `time`
-        (ns). What the limit does not apply to joins none that may wait for the limit."""
-        owners = {subject.owner for subject in subjects} if all(map(_is_limited, subjects)) else set[str]()
+        """Return a notification of the team that waits until `time` (ns), or that is about the jobs of one of the
+        `owners`, who have reached the limit."""
         for id, old in reversed(self._waiting(receiver, now)):
-            same_wait = old.not_before == time or any(one.owner in owners for one in old.subjects)
+            same_wait = time - MINUTE < old.not_before <= time or any(one.owner in owners for one in old.subjects)
             if same_wait and old.team == team and not old.attempts:
                 return id, old
         return None
@@ -198,6 +243,8 @@ class Outbox:
             return
         new = replace(old, attempts=old.attempts + 1, error=delivery.error, rejected=delivery.rejected)
         longest = LONGEST_URGENT_WAIT if any(subject.urgent for subject in old.subjects) else LONGEST_WAIT
+        if delivery.error and (delivery.rejected or old.attempts):
+            self._forward(new, now)
         if delivery.error and not delivery.rejected and new.attempts * longest < TRIED_FOR:
             self._put(id, replace(new, not_before=at + min(FIRST_WAIT << min(old.attempts, 20), longest)))
             return
@@ -211,6 +258,40 @@ class Outbox:
         for other, notification in self._waiting(_receiver(old), now):
             if notification.attempts:
                 self._put(other, replace(notification, not_before=at))
+
+    # ---- what can't be delivered
+
+    def _forward(self, failed: Notification, now: int) -> None:
+        """Give the bad news of a notification to the default channels that don't get it anyway."""
+        subjects = [
+            replace(one, instead_of=failed.channel, undelivered=failed.error)
+            for one in failed.subjects
+            if one.outage.of_job and not _is_good_news(one)
+        ]
+        for name in defaults(self.channels):
+            known: dict[tuple[str, bool], int] = {}
+            for _, other in self._to((name, "")):
+                for one in () if 0 < other.ended < failed.made else other.subjects:
+                    known[_topic(one)] = max(known.get(_topic(one), 0), one.outage.due)
+            new = [one for one in subjects if known.get(_topic(one), 0) < one.outage.due]
+            if self.channels[name].keeps_incidents:
+                new = [one for one in new if not one.ended and one.trend is None]
+            self.add((name, ""), new, now)
+            self.forwarded += [one.name for one in new]
+
+
+def _is_good_news(subject: Subject) -> bool:
+    """Whether it only calms a receiver that has heard of the trouble."""
+    recovery = subject.ended > 0 and subject.outage.recovery_due > 0
+    return recovery or subject.occasion in (Occasion.TAKEN, Occasion.CLOSED)
+
+
+def _story(subject: Subject) -> _Story | None:
+    """Return the story with which a subject is collected. What another channel could not take has waited enough."""
+    outage = subject.outage
+    cause = outage.node or outage.cause
+    collected = cause and outage.of_job and subject.occasion is Occasion.NEWS and not subject.instead_of
+    return _Story(cause, _is_good_news(subject)) if collected else None
 
 
 def _receiver(notification: Notification) -> Receiver:

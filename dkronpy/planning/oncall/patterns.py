@@ -9,42 +9,38 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.model.notification import Flapping, Outage, Trend
+from dkronpy.model.notification import Flapping, Outage, Problem, Trend
 from dkronpy.model.told import Pace
 from dkronpy.model.units import DAY, HOUR, MINUTE, SECOND
 
-# ---- Outages that follow each other closely are one story.
+# ---- A job flaps from its third short outage on, until it has stayed well.
 
-CLOSE: Final = 20 * HOUR
-"""Outages with less time (ns) between them follow each other closely. Those of a daily job never do."""
-IN_A_ROW: Final = 5
-"""How many runs in a row must fail at least before a job that flaps counts as broken."""
-_GAPS: Final = 6
-"""A job has stopped flapping when nothing changes for this many of its usual gaps between outages, or up to twice
-as many while few are known."""
+CLOSE: Final = 30 * HOUR
+"""Outages belong together if less time (ns) lies between them. Those of nightly reboots do, those of a daily job never
+do. A job that stays well for this long has stopped flapping."""
+IN_A_ROW, BRIEF = 5, 3 * HOUR
+"""An outage is short until this many runs have failed, or until it has lasted this long (ns)."""
 
 
-def with_outage(flapping: Flapping | None, outage: Outage) -> Flapping | None:
-    """Return the story with the job's newest outage. Those of another kind don't belong to it."""
-    if outage.node:
-        return flapping
+def with_outage(flapping: Flapping | None, outage: Outage, now: int) -> Flapping | None:
+    """Return the job's series of short outages after its newest outage."""
+    count, kind = outage.count, kind_of(outage)
+    if flapping is not None and flapping.ended and outage.since < flapping.failed + CLOSE:
+        return flapping  # its end may not be told yet
+    lasts = flapping is not None and flapping.lasts
+    if outage.by_hand or not (lasts or _is_short(outage, now)):
+        return flapping if lasts else None
     if flapping is not None and flapping.newest == outage.since:
-        return replace(flapping, failed=outage.noticed, streak=outage.count)
-    if flapping is not None and flapping.problem is outage.problem and not is_stale(flapping, outage.since):
+        return replace(flapping, failed=outage.noticed, streak=count)
+    if flapping is not None and flapping.problem is kind and outage.since < flapping.failed + CLOSE:
+        longest, outages = max(flapping.longest, flapping.streak), flapping.outages + 1
         return replace(
-            flapping,
-            outages=flapping.outages + 1,
-            longest=max(flapping.longest, flapping.streak if flapping.failed < flapping.newest + HOUR else 0),
-            ended=0,
-            newest=outage.since,
-            failed=outage.noticed,
-            streak=outage.count,
+            flapping, outages=outages, longest=longest, newest=outage.since, failed=outage.noticed, streak=count
         )
-    if flapping is not None and flapping.lasts:
+    if lasts:
         return flapping
-    count = outage.count
     return Flapping(
-        outage.since, 1, count, count, problem=outage.problem, newest=outage.since, failed=outage.noticed, streak=count
+        outage.since, 1, count, count, problem=kind, newest=outage.since, failed=outage.noticed, streak=count
     )
 
 
@@ -53,23 +49,18 @@ def is_flap(flapping: Flapping | None, outage: Outage, now: int) -> bool:
     return (
         flapping is not None
         and flapping.lasts
-        and (flapping.newest, flapping.problem, "") == (outage.since, outage.problem, outage.node)
-        and outage.count < max(IN_A_ROW, flapping.longest * 3 // 2 + 1)
-        and (outage.ended or now) < outage.since + steady(flapping)
+        and (flapping.newest, flapping.problem) == (outage.since, kind_of(outage))
+        and _is_short(outage, now)
     )
 
 
-def steady(flapping: Flapping) -> int:
-    """Return for how long (ns) the job must stay well, or broken, before it has stopped flapping."""
-    gaps = max(flapping.outages - 1, 1)
-    return max((_GAPS + 2 * _GAPS // gaps) * (flapping.newest - flapping.since) // gaps, HOUR)
+def kind_of(outage: Outage) -> Problem:
+    """A run that is lost with its node counts as missed, so that reboots hide no failures of the job itself."""
+    return Problem.MISSED if outage.node else outage.problem
 
 
-def is_stale(flapping: Flapping, time: int) -> bool:
-    """Return whether an outage at this time (ns) would begin a new story. A job that has just stopped flapping is known
-    for it."""
-    reach = max(CLOSE, 2 * steady(flapping)) if flapping.ended else CLOSE
-    return not flapping.lasts and time > flapping.failed + reach
+def _is_short(outage: Outage, now: int) -> bool:
+    return outage.count < IN_A_ROW and (outage.ended or now) < outage.since + BRIEF
 
 
 # ---- Runs that take longer each day.

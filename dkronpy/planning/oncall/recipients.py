@@ -8,6 +8,7 @@ from dkronpy.model.channel import Channel, Receives, Rule
 from dkronpy.model.job import Job
 from dkronpy.model.notification import OWNER, Urgency
 from dkronpy.model.silence import is_named
+from dkronpy.model.told import Receiver
 
 
 def recipients(job: Job, channels: Mapping[str, Channel]) -> list[str]:
@@ -37,6 +38,10 @@ def missing(job: Job, names: Iterable[str], channels: Container[str]) -> dict[st
         for name in names
         if not (job.owner_email if name == OWNER else name in channels)
     }
+
+
+def receiver_of(job: Job, channel: str) -> Receiver:
+    return channel, job.owner_email if channel == OWNER else ""
 
 
 def defaults(channels: Mapping[str, Channel]) -> list[str]:

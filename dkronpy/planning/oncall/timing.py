@@ -14,13 +14,16 @@ from dkronpy.schedule.zones import zone_or_utc
 
 MORNING: Final = 9 * 3600
 """The second of the day for messages that are never urgent."""
+SPACING: Final = 15 * MINUTE
+"""The least time (ns) between two messages about one cause, and how long a job must stay well after a relapse."""
 
 
 def is_ripe(job: Job, outage: Outage, now: int) -> bool:
     """Return whether an outage is as long as the job's `after` asks for. A number of failures doesn't delay what the
     next run won't mend: a run that hangs or waits, or a fire that can't start although no node is away."""
-    notify, blocked = job.notify, outage.problem is Problem.MISSED and not (outage.node or job.external)
-    stuck = not outage.ended and (blocked or outage.problem in (Problem.LONG, Problem.LATE))
+    notify, problems = job.notify, {outage.problem, outage.newest}
+    cannot_start = Problem.MISSED in problems and not (outage.node or outage.blocked_by or job.external)
+    stuck = not outage.ended and (cannot_start or Problem.LONG in problems or Problem.LATE in problems)
     lasted = not notify.patience or (outage.ended or now) >= outage.since + notify.patience
     return lasted and (stuck or outage.count >= notify.failures)
 

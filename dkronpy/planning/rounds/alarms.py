@@ -8,15 +8,16 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.model.notification import Alarm, Occasion, Outage, Problem, Subject
-from dkronpy.model.units import DAY, MINUTE, SECOND
+from dkronpy.model.units import DAY, MINUTE
 from dkronpy.planning.board import Board
 from dkronpy.planning.oncall.agenda import Round
-from dkronpy.planning.oncall.causes import node_cause
 from dkronpy.planning.oncall.recipients import cluster_recipients
 from dkronpy.planning.oncall.silences import silent_until
 
 URGENT: Final = ("fires", "scheduling")
 """The alarms that wake people, because any job may be affected."""
+REBOOT: Final = 10 * MINUTE
+"""How long (ns) a node may be gone before that is told. The jobs that it affects don't wait for this."""
 
 _Reported = dict[tuple[str, str, int, int], int]
 """When (ns) the newest notification about an alarm was made, by channel and the alarm's name, `since` and `ended`."""
@@ -58,27 +59,22 @@ def review_alarms(board: Board, round: Round) -> list[int]:
 
 
 def _patience(board: Board, alarm: Alarm) -> int:
-    """Return until when (ns) an alarm is held back: its node is away no longer than usual, or is back. The alarm then
-    ends a little later, unless the node goes away again."""
+    """Return until when (ns) an alarm is held back: its node may only be rebooting, or is back. The alarm then ends
+    a little later, unless the node goes away again."""
     if any(member.name == alarm.node and member.alive for member in board.members):
         return board.now + MINUTE
-    return board.agenda.causes.expected_back(alarm.node, alarm.since)
+    return alarm.since + REBOOT if alarm.node else 0
 
 
 def _tell_open(board: Board, round: Round, subject: Subject, channels: list[str], reported: _Reported) -> Iterator[int]:
-    """Tell the channels that know neither of the alarm, nor from jobs that its node is away. Yield when to look
-    again."""
+    """Tell the channels that have not heard of the alarm for a day. Yield when to look again."""
     agenda, now, outage = board.agenda, board.now, subject.outage
     for channel in channels:
         told = reported.get((channel, subject.name, outage.since, 0), 0)
-        indirectly = agenda.causes.last_told(node_cause(outage.node), (channel, ""))
-        knows = told if indirectly and board.outbox.limit_delays(channel, outage.node, now) else max(told, indirectly)
         if (silence := agenda.silence_of(subject, channel, now)) is not None:
             yield silent_until(silence, now) or now + DAY
-        elif indirectly == round.began and not told:
-            yield now + SECOND  # only the end of this round shows whether the limit delays that message
-        elif knows + DAY > now:
-            yield knows + DAY
+        elif told + DAY > now:
+            yield told + DAY
         else:
             occasion = Occasion.REMINDER if told else Occasion.NEWS
             round.news.setdefault((channel, ""), []).append(replace(subject, occasion=occasion))

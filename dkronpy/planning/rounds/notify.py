@@ -9,12 +9,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.model.job import Job, JobState
+from dkronpy.model.job import Job
 from dkronpy.model.silence import Silence
 from dkronpy.planning.board import Board
 from dkronpy.planning.oncall.agenda import Round
 from dkronpy.planning.oncall.silences import is_over, next_window, silent_until
 from dkronpy.planning.rounds.alarms import review_alarms
+from dkronpy.planning.rounds.blocked import below_broken
 from dkronpy.planning.rounds.review import Review
 from dkronpy.planning.step import Step
 
@@ -27,11 +28,16 @@ def notify(board: Board, step: Step, now: int) -> None:
     agenda, outbox = board.agenda, board.outbox
     while outbox.deliveries:
         outbox.record(outbox.deliveries.popleft(), now)
+    if outbox.forwarded:  # those channels must hear of the end, too
+        agenda.add(outbox.forwarded, now)
+        outbox.forwarded.clear()
     due = agenda.next_round
     if agenda.round is None and board.cursor.notified == agenda.notified and due is not None and due <= now:
         for id in [id for id, silence in agenda.silences.items() if is_over(silence, now)]:
             _end_silence(board, id)
-        agenda.begin_round(board.states, now)
+        begun = agenda.begin_round(board.states, now)
+        begun.jobs = [*dict.fromkeys([*below_broken(board, begun.jobs), *begun.jobs])]
+        begun.last_words = outbox.last_words()
     if (round := agenda.round) is not None:
         if board.standby:  # it only tells of its own alarms
             round.jobs.clear()
@@ -55,13 +61,13 @@ def _review(board: Board, step: Step, round: Round, name: str) -> None:
         (jobs.add if belongs else jobs.discard)(name)
     if name in agenda.awaited:
         for id, silence in list(agenda.silences.items()):
-            if silence.until_success and silence.job == name and (job is None or _is_done(silence, review.state)):
+            if silence.until_success and silence.job == name and (job is None or _is_done(silence, review)):
                 _end_silence(board, id)
 
 
-def _is_done(silence: Silence, state: JobState) -> bool:
+def _is_done(silence: Silence, review: Review) -> bool:
     """Whether a silence that waits for a success is over. One for a taken failure also ends if the job is disabled."""
-    return not state.in_trouble and (silence.taken or (state.last_success or 0) > silence.since)
+    return not review.in_trouble and (silence.taken or (review.state.last_success or 0) > silence.since)
 
 
 def _end_silence(board: Board, id: str) -> None:
@@ -78,7 +84,6 @@ def _make_notifications(board: Board, round: Round) -> None:
     for receiver, subjects in round.news.items():
         board.outbox.add(receiver, subjects, now)
     board.outbox.forget_old(now)
-    agenda.causes.forget_old(now)
     agenda.round, agenda.notified = None, round.id
 
 
@@ -95,6 +100,3 @@ def _write(board: Board, step: Step) -> None:
         step.cursor = board.cursor = replace(board.cursor, notified=agenda.notified)
     while agenda.finished and step.room(1):
         step.done.add(agenda.finished.pop())
-    while agenda.causes.unwritten and step.room(1):
-        node = agenda.causes.unwritten.pop()
-        step.absences[node] = agenda.causes.absences.get(node)

@@ -2,29 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from typing import Final
 
 from msgspec.structs import replace
 
 from dkronpy.model.job import Job
-from dkronpy.model.notification import OWNER, Event, Flapping, Occasion, Outage, Problem, Subject, Urgency
+from dkronpy.model.notification import OWNER, Event, Flapping, Occasion, Outage, Problem, Subject
 from dkronpy.model.silence import Silence
 from dkronpy.model.told import Heard, Knowledge, Receiver, Told
-from dkronpy.model.units import DAY, HOUR, MINUTE
+from dkronpy.model.units import DAY
 from dkronpy.planning.board import Board
-from dkronpy.planning.counters import usual_duration
 from dkronpy.planning.oncall.agenda import Round
-from dkronpy.planning.oncall.causes import cause_of
-from dkronpy.planning.oncall.patterns import is_flap, steady, with_outage
-from dkronpy.planning.oncall.recipients import reachable, recipients
+from dkronpy.planning.oncall.patterns import BRIEF, CLOSE, is_flap, with_outage
+from dkronpy.planning.oncall.recipients import missing, reachable, receiver_of, recipients
 from dkronpy.planning.oncall.silences import quiet_until, silent_until
-from dkronpy.planning.oncall.timing import is_ripe, morning
+from dkronpy.planning.oncall.timing import SPACING, is_ripe, morning
+from dkronpy.planning.rounds.blocked import with_blockage
 
-SOON: Final = HOUR + MINUTE
-"""Once its cause is over, a job gets the chance to work again if it is due within this time (ns)."""
-_LONGEST_PAUSE: Final = 7 * DAY
-"""The most time (ns) between two messages about a job that flaps."""
+_WEEK: Final = 7 * DAY
 
 
 class Review:
@@ -36,16 +32,20 @@ class Review:
         self._round = round
         self._job = job
         self._team = board.team_of(job.name)
-        self._urgent = job.notify.level is Urgency.URGENT
-        self.state = board.state(job.name)
+        self._urgent = board.is_urgent(job)
+        self.state = with_blockage(board, job, round.id)
         self.again: int | None = None
         self.watched = False
-        """Whether the job's next failure may be news, or the end of its cause."""
+        """Whether the job's next failure may be news, also for the jobs that wait for it."""
         self._heard: dict[Receiver, Heard] = {}
 
     def run(self) -> None:
         known = self._knowledge()
-        self._heard = {heard.receiver: heard for heard in known.heard if self._exists(heard.receiver)}
+        self._heard = {heard.receiver: heard for heard in known.heard if self._remembers(heard.receiver)}
+        for heard in self._overheard():
+            old = self._heard.get(heard.receiver)
+            if self._remembers(heard.receiver) and (old is None or old.about != heard.about):
+                self._heard[heard.receiver] = heard
         outage = self.state.outage
         if outage is None:
             self._close()
@@ -61,6 +61,11 @@ class Review:
         """Whether the job is in trouble, or somebody believes so."""
         return len(self._heard) > 0 or self.state.in_trouble
 
+    @property
+    def in_trouble(self) -> bool:
+        """Whether the job is broken or flaps. People hear of each recovery of an urgent job, so that ends it."""
+        return (replace(self.state, flapping=None) if self._urgent else self.state).in_trouble
+
     def _knowledge(self) -> Knowledge:
         """Return what people know. Releases up to 0.2.0 don't record it: they tell all recipients."""
         told, outage, notified = self.state.told, self.state.outage, self._agenda.notified
@@ -72,48 +77,43 @@ class Review:
         said = notified - (notified - outage.due) % every if every else outage.due
         return Knowledge(tuple(Heard(receiver, outage.due, said, outage.due) for receiver in self._recipients()))
 
+    def _overheard(self) -> Iterator[Heard]:
+        """Yield what people know although no round has decided so. A default channel may have got the message of
+        another one. And good news that was sent during the next outage has said that the job is broken again."""
+        outage = self.state.outage
+        broken = range(0) if outage is None else range(outage.due - self._agenda.after, outage.ended)
+        for receiver, (notification, subject) in self._round.last_words.get(self._job.name, {}).items():
+            made = notification.made
+            if subject.instead_of and not subject.ended:
+                yield Heard(receiver, made, made, 0 if subject.flapping else subject.outage.due)
+            elif outage and subject.ended and notification.sent and notification.ended in broken:
+                yield Heard(receiver, made, made, outage.due)
+
     # ---- what holds
 
     def _review(self, outage: Outage) -> None:
+        for receiver, heard in self._heard.items():
+            if 0 < outage.continues <= heard.about:
+                self._heard[receiver] = replace(heard, about=outage.due)
         ripe = is_ripe(self._job, outage, self._now)
-        flapping = with_outage(self.state.flapping, outage) if ripe else self.state.flapping
-        flap = ripe and is_flap(flapping, outage, self._now)
-        if flapping is not None and flapping.lasts:
-            flapping = self._settled(flapping, outage)
+        flapping = with_outage(self.state.flapping, outage, self._now) if ripe else self.state.flapping
+        if flapping is not None and flapping.lasts and outage.ended and self._reached(flapping.failed + CLOSE):
+            flapping = replace(flapping, ended=outage.ended)
         self.state = replace(self.state, flapping=flapping)
-        if flap and flapping is not None and flapping.lasts:
+        self.watched = not outage.ended and self._job.name in self._board.dependents
+        if ripe and flapping is not None and not self._urgent and is_flap(flapping, outage, self._now):
             self._tell_flapping(outage, flapping)
         elif outage.ended:
-            self._tell_end(outage, flapping)
-            if ripe and not flap and self._agenda.notified < outage.due <= self._round.id:
-                self._tell_brief(outage)
+            knew = [receiver for receiver, heard in self._heard.items() if heard.about == outage.due]
+            if not outage.relapse or outage.by_hand or self._reached(outage.ended + SPACING):
+                self._tell_end(outage, flapping)
+            if ripe and self._agenda.notified < outage.due <= self._round.id and self._subscribes(outage):
+                self._mention(self._subject(replace(outage, recovery_due=0)), knew)
         elif ripe:
             self._tell_broken(outage)
         else:
             self.watched = True
             self._look_at(outage.since + self._job.notify.patience)
-
-    def _settled(self, flapping: Flapping, outage: Outage) -> Flapping:
-        """End the story if the job has stayed well."""
-        if not outage.ended:
-            self._look_at(outage.since + steady(flapping))
-        elif self._reached(flapping.failed + steady(flapping)):
-            return replace(flapping, ended=outage.ended if outage.since == flapping.newest else flapping.failed)
-        return flapping
-
-    def _may_heal(self, outage: Outage) -> bool:
-        """Whether the job may still work again without anybody's help: its node is away no longer than usual, or its
-        cause is over and it runs again soon."""
-        causes, board = self._agenda.causes, self._board
-        if self._urgent or not cause_of(outage):
-            return False
-        if not (over := causes.over(outage, self._team)):
-            return outage.node != "" and not self._reached(causes.expected_back(outage.node, outage.since))
-        schedule = board.schedule(self._job)
-        fire = None if schedule is None else board.exclusions.next_fire(self._job, schedule, outage.noticed)
-        if fire is None or fire > max(over, outage.noticed) + SOON:
-            return False
-        return not self._reached(fire + self._job.grace + 2 * (usual_duration(self.state) or self.state.longest))
 
     def _reached(self, time: int) -> bool:
         """Whether this time (ns) has come. If not, look again then."""
@@ -127,35 +127,31 @@ class Review:
     # ---- who is told
 
     def _tell_broken(self, outage: Outage) -> None:
-        subject, causes = self._subject(outage), self._agenda.causes
-        self.watched = self.watched or cause_of(outage) != ""
-        may_heal = self._may_heal(outage)
-        cause = "" if causes.over(outage, self._team) else cause_of(outage)
-        for receiver, first in self._wanted(escalate=not may_heal and outage.problem is not Problem.UNUSUAL):
+        subject = self._subject(outage)
+        for receiver, first in self._wanted(escalate=outage.problem is not Problem.UNUSUAL):
             heard = self._heard.get(receiver)
             if self._is_silenced(receiver, subject):
                 continue
-            if heard is not None and heard.about == outage.due:
+            occasion: Occasion | None = first
+            if heard is not None and heard.about == outage.due and not self._has_become_urgent(receiver, subject):
                 occasion = heard.owed or (Occasion.REMINDER if self._needs_reminder(heard, outage) else None)
-            else:
-                occasion = None if may_heal or self._knows_cause(receiver, cause) else first
             if occasion is not None:
-                self._tell(receiver, subject, occasion, about=outage.due, cause=cause)
+                self._tell(receiver, subject, occasion, about=outage.due)
                 self._look_at(self._next_reminder(self._heard[receiver]))
-                if cause and occasion is first and self._subscribes(outage):
-                    causes.tell(cause, self._team, receiver, self._round.began)
 
     def _tell_flapping(self, outage: Outage, flapping: Flapping) -> None:
         subject = self._subject(outage, flapping)
         self.watched = True
-        for receiver in self._recipients():
+        self._look_at(None if outage.ended else outage.since + BRIEF)
+        for receiver in dict.fromkeys([*self._recipients(), *self._heard]):
             heard = self._heard.get(receiver)
             if self._is_silenced(receiver, subject):
                 continue
             if heard is None or heard.about:
-                self._tell(receiver, subject, Occasion.NEWS)
-            elif heard.owed or self._needs_update(heard, flapping):
-                self._tell(receiver, replace(subject, urgent=False), heard.owed or Occasion.REMINDER)
+                if heard is None or heard.about != outage.due or self._reached(heard.said + SPACING):
+                    self._tell(receiver, subject, Occasion.NEWS)
+            elif heard.owed or self._needs_update(heard):
+                self._tell(receiver, subject, heard.owed or Occasion.REMINDER)
 
     def _tell_end(self, outage: Outage, flapping: Flapping | None) -> None:
         """Tell those who know of the trouble that it is over."""
@@ -167,26 +163,16 @@ class Review:
             if not self._outbox.channel(receiver[0]).keeps_incidents:
                 if self._is_silenced(receiver, subject):
                     continue
-                if Event.RECOVERY not in self._job.notify.on or not self._is_good_news(heard, outage):
+                if Event.RECOVERY not in self._job.notify.on or (outage.problem is Problem.UNUSUAL and heard.about):
                     del self._heard[receiver]
                     continue
             del self._heard[receiver]
             self._say(receiver, subject)
 
-    def _tell_brief(self, outage: Outage) -> None:
-        """Tell of an outage that was over before anybody heard of it, unless its node is back or expected back."""
-        causes = self._agenda.causes
-        passing = outage.node in causes.present or causes.expected_back(outage.node, outage.since) > self._now
-        if self._subscribes(outage) and (self._urgent or not passing):
-            self._mention(self._subject(replace(outage, recovery_due=0)))
-
     def _close(self) -> None:
         """Close the incidents of a job that was disabled or deleted."""
         now = self._now
         for receiver, heard in self._heard.items():
-            self._agenda.causes.tell_again(heard.cause, receiver)
-            if heard.cause:
-                self._agenda.cause_ended(now)
             if self._outbox.channel(receiver[0]).keeps_incidents:
                 outage = Outage(Problem.FAILED, min(heard.since, now), now, ended=now, recovery_due=now)
                 self._say(receiver, replace(self._subject(outage), occasion=Occasion.CLOSED))
@@ -245,34 +231,16 @@ class Review:
             return heard.said + every if every else None
         return self._morning(heard.receiver, heard.said + every - DAY // 2)
 
-    def _needs_update(self, heard: Heard, flapping: Flapping) -> bool:
-        """Whether a job that flaps has failed since the last message, and it is the morning of a later day. The pauses
-        double. Days and runs are not exact, so both get some leeway."""
+    def _needs_update(self, heard: Heard) -> bool:
+        """Whether it is time for the weekly reminder of a job that flaps."""
         every = self._job.notify.every
-        pause = max(every, DAY, min(heard.said - heard.since, _LONGEST_PAUSE))
-        earliest = max(heard.said + pause, flapping.failed) - 2 * HOUR
-        return every > 0 and flapping.failed > heard.said and self._reached(self._morning(heard.receiver, earliest))
+        return every > 0 and self._reached(self._morning(heard.receiver, heard.said + max(every, _WEEK) - DAY // 2))
+
+    def _has_become_urgent(self, receiver: Receiver, subject: Subject) -> bool:
+        return self._urgent and self._outbox.delays(receiver, subject.key, self._now)
 
     def _morning(self, receiver: Receiver, earliest: int) -> int:
         return morning(earliest, self._job.timezone, self._outbox.channel(receiver[0]).quiet)
-
-    def _knows_cause(self, receiver: Receiver, cause: str) -> bool:
-        """Whether an earlier message has told the receiver that the team's jobs fail for this cause. That holds
-        until the next morning that is half a day later."""
-        told = self._agenda.causes.told(cause, self._team, receiver) or self._round.began
-        if self._urgent or told >= self._round.began:
-            return False
-        return not self._reached(self._morning(receiver, told + DAY // 2))
-
-    def _is_good_news(self, heard: Heard, outage: Outage) -> bool:
-        """Whether the receiver must hear that the job works again: not if it knows that the cause is over."""
-        if not heard.cause or self._urgent:
-            return outage.problem is not Problem.UNUSUAL or not heard.about
-        recovered = self._agenda.causes.recovered(heard.cause, self._team)
-        if outage.noticed <= recovered.get(heard.receiver, 0) < self._round.began:
-            return False
-        recovered[heard.receiver] = self._round.began
-        return True
 
     def _wanted(self, *, escalate: bool) -> Iterator[tuple[Receiver, Occasion]]:
         """Yield who is to know that the job is broken, and why: its recipients, then whoever is next after somebody who
@@ -286,8 +254,8 @@ class Review:
                 continue
             for escalation in filter(None, (self._job.notify.escalate, self._outbox.channel(receiver[0]).escalate)):
                 names = escalation.to if self._reached(heard.since + escalation.after) else ()
-                for other in map(self._receiver, reachable(self._job, names, self._outbox.channels)):
-                    if other not in wanted:
+                for channel in reachable(self._job, names, self._outbox.channels):
+                    if (other := receiver_of(self._job, channel)) not in wanted:
                         wanted[other] = Occasion.ESCALATED
                         queue.append(other)
 
@@ -296,9 +264,7 @@ class Review:
 
     # ---- telling
 
-    def _tell(
-        self, receiver: Receiver, subject: Subject, occasion: Occasion, *, about: int = 0, cause: str = ""
-    ) -> None:
+    def _tell(self, receiver: Receiver, subject: Subject, occasion: Occasion, *, about: int = 0) -> None:
         """Tell of trouble that lasts, and remember that. Who only wants recoveries just counts as told."""
         old, now = self._heard.get(receiver), self._round.began
         if self._subscribes(subject.outage):
@@ -308,17 +274,21 @@ class Review:
             since = old.since
         else:
             since = max(now, 0 if self._urgent else quiet_until(self._outbox.channel(receiver[0]).quiet, now))
-        self._heard[receiver] = Heard(receiver, since, now, about, cause)
+        self._heard[receiver] = Heard(receiver, since, now, about)
 
-    def _mention(self, subject: Subject) -> None:
-        """Tell what needs no follow-up. That is not worth an incident."""
+    def _mention(self, subject: Subject, knowing: Container[Receiver] = ()) -> None:
+        """Tell what needs no follow-up to those who don't know it. That is not worth an incident."""
         for receiver in self._recipients():
             silence = self._agenda.silence_of(subject, receiver[0], self._now)
-            known = self._knows_cause(receiver, cause_of(subject.outage))
-            if silence is None and not known and not self._outbox.channel(receiver[0]).keeps_incidents:
+            if silence is None and receiver not in knowing and not self._outbox.channel(receiver[0]).keeps_incidents:
                 self._say(receiver, subject)
 
     def _say(self, receiver: Receiver, subject: Subject) -> None:
+        notify = self._job.notify
+        named = notify.channels if subject.occasion is Occasion.ESCALATED else notify.to or ()
+        if self._outbox.channel(receiver[0]).default and (lacking := missing(self._job, named, self._outbox.channels)):
+            channel, reason = next(iter(lacking.items()))
+            subject = replace(subject, instead_of=channel, undelivered=reason)
         self._round.news.setdefault(receiver, []).append(subject)
 
     def _subject(self, outage: Outage, flapping: Flapping | None = None) -> Subject:
@@ -326,10 +296,12 @@ class Review:
         return Subject(job.name, outage, urgent=self._urgent, owner=job.owner, flapping=flapping, team=self._team)
 
     def _recipients(self) -> list[Receiver]:
-        return [self._receiver(channel) for channel in recipients(self._job, self._outbox.channels)]
+        return [receiver_of(self._job, channel) for channel in recipients(self._job, self._outbox.channels)]
 
-    def _receiver(self, channel: str) -> Receiver:
-        return channel, self._job.owner_email if channel == OWNER else ""
-
-    def _exists(self, receiver: Receiver) -> bool:
-        return receiver[0] == OWNER or receiver[0] in self._outbox.channels
+    def _remembers(self, receiver: Receiver) -> bool:
+        """Whether what a receiver was told still counts. It doesn't if its channel is gone, or has changed since the
+        bad news was given up: that may have repaired it."""
+        channel, last = receiver[0], self._round.last_words.get(self._job.name, {}).get(receiver)
+        given_up = last[0].ended if last is not None and last[0].error and self.state.in_trouble else 0
+        repaired = 0 < given_up <= self._outbox.changed.get(channel, 0)
+        return channel == OWNER or (channel in self._outbox.channels and not repaired)

@@ -53,7 +53,8 @@ async def test_the_worst_come_first(node: ApiNode, api: TestClient, monkeypatch:
 async def test_a_job_says_whether_it_is_broken(node: ApiNode, api: TestClient) -> None:
     await create(api)
     await node.state("job1", outage=BROKEN)
-    assert (await read(api, "/v1/jobs/job1"))["outage"] == {"problem": "failed", "since": rfc3339(NOW - MINUTE)}
+    shown = (await read(api, "/v1/jobs/job1"))["outage"]
+    assert shown == {"problem": "failed", "since": rfc3339(NOW - MINUTE), "blocked": False}
     await node.state("job1", outage=Outage(Problem.FAILED, NOW - MINUTE, 0, ended=NOW))
     assert (await read(api, "/v1/jobs/job1"))["outage"] is None
 

@@ -1,0 +1,90 @@
+"""Gives a blocked job an outage of its own, if the message about the job above it is not enough."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from msgspec.structs import replace
+
+from dkronpy.model.job import Job, JobState
+from dkronpy.model.notification import Event, Outage, Problem, Urgency
+from dkronpy.model.told import Receiver, Told
+from dkronpy.planning.board import Board
+from dkronpy.planning.oncall.chains import broken_above, stoppage
+from dkronpy.planning.oncall.recipients import receiver_of, recipients
+from dkronpy.planning.oncall.timing import is_ripe
+from dkronpy.planning.outages import covers, following
+
+_SLOW: Final = (Problem.LATE, Problem.LONG)
+_WORDS: Final = {
+    Problem.FAILED: "has failed",
+    Problem.MISSED: "did not run",
+    Problem.LATE: "is late",
+    Problem.LONG: "has been running too long",
+}
+
+
+def below_broken(board: Board, names: Iterable[str]) -> list[str]:
+    """Return the jobs below those of these that are broken."""
+    found: dict[str, None] = {}
+    parents = [name for name in names if name in board.dependents and stoppage(board.state(name), slow=True)]
+    for parent in parents:
+        children = sorted(child for child in board.dependents.get(parent, ()) if child not in found)
+        found.update(dict.fromkeys(children))
+        parents += children
+    return [*found]
+
+
+def with_blockage(board: Board, job: Job, due: int) -> JobState:
+    """Return the job's state with an outage if it is blocked. `due` is the id of the round that tells of it."""
+    state = board.state(job.name)
+    old = state.outage if covers(state.outage, Problem.MISSED) else None
+    if not job.parents or (old is not None and not old.blocked_by and not old.by_hand and is_ripe(job, old, board.now)):
+        return state
+    blockages = [
+        _blockage(name, cause, state, due)
+        for name in sorted(_blockers(board, job))
+        if (cause := board.state(name).outage) is not None and cause.noticed >= state.status_group
+    ]
+    if not blockages:
+        return state
+    new = max(blockages, key=lambda one: (is_ripe(job, one, board.now), not one.by_hand, -one.since))
+    if old is None:
+        new = following(board, job.name, state.outage, new)
+    else:
+        new = replace(new, since=min(old.since, new.since), count=max(old.count, new.count))
+        if old.blocked_by and (new.by_hand or not old.by_hand):  # otherwise it is news
+            new = replace(new, due=old.due, by_hand=old.by_hand, relapse=old.relapse, continues=old.continues)
+    return replace(state, outage=new, told=state.told or Told())
+
+
+def _blockage(name: str, cause: Outage, state: JobState, due: int) -> Outage:
+    """Return the outage of a job that waits for the broken one of this name."""
+    problem = cause.newest if cause.newest and cause.newest in _SLOW else cause.problem
+    return Outage(
+        Problem.LATE if problem in _SLOW else Problem.MISSED,
+        max(cause.since, state.status_group),
+        due,
+        count=cause.count,
+        detail=f"it waits for {name}, which {_WORDS[problem]}",
+        noticed=cause.noticed,
+        where=cause.where,
+        by_hand=cause.by_hand,
+        blocked_by=name,
+    )
+
+
+def _blockers(board: Board, job: Job) -> Iterable[str]:
+    """Return the broken jobs for which the job waits. Unless it is urgent, those don't count whose messages reach all
+    of its receivers, because these messages name it."""
+    urgent = job.notify.level is Urgency.URGENT
+    names = broken_above(job, board.known_job, lambda name: stoppage(board.state(name), slow=urgent))
+    return [name for name in names if urgent or not _receivers(board, job.name) <= _receivers(board, name)]
+
+
+def _receivers(board: Board, name: str) -> set[Receiver]:
+    job = board.known_job(name)
+    if job is None or Event.FAILURE not in job.notify.on:
+        return set()
+    return {receiver_of(job, channel) for channel in recipients(job, board.outbox.channels)}
