@@ -1,0 +1,174 @@
+"""Failures that other features could hide: runs by hand, chains, overlaps, pauses, and channels that don't work."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from dkronpy.model.calendar import Blackout
+from dkronpy.model.channel import Receives
+from dkronpy.model.execution import Trigger
+from dkronpy.model.job import Concurrency, Job, Retry
+from dkronpy.model.notification import Notify, Problem
+from dkronpy.model.records import Backfill, BackfillPolicy
+from dkronpy.model.times import rfc3339
+from dkronpy.model.units import DAY, HOUR, MINUTE
+from dkronpy.planning.oncall.outbox import Delivery
+from tests.simulation.test_on_call import URGENT, OnCall, hourly, play
+
+
+def quiet(world):
+    world.channel("ops", default=True, quiet=(Blackout(start=world.now, end=world.now + DAY),))
+
+
+def last_subject(world):
+    return world.received[-1][1].subjects[0]
+
+
+# ---- runs by hand
+
+
+@pytest.mark.parametrize("tries", ["x.x.x.", "x"])
+@pytest.mark.parametrize("notify", [Notify(), URGENT])
+def test_a_scheduled_failure_is_news_after_tries_by_hand(tries, notify):
+    world = hourly(notify=notify)
+    for result in tries:
+        world.trigger("sync")
+        play(world, "sync", result, 4 * MINUTE)
+    world.received.clear()
+    play(world, "sync", "x", (33 - 4 * len(tries)) * MINUTE)
+    assert world.news() == ["sync fails"]
+
+
+def test_a_job_that_somebody_has_to_run_again_each_time_does_not_flap():
+    world = hourly()
+    for _ in range(4):
+        play(world, "sync", "x", 50 * MINUTE)
+        world.trigger("sync")
+        play(world, "sync", ".", 10 * MINUTE)
+    assert world.news() == ["sync fails", "sync works"] * 4
+
+
+# ---- chains
+
+
+def chain(notify, /, **parent):
+    world = hourly(**parent)
+    world.channel("other")
+    world.put(Job("load", parent_job="sync"))
+    world.put(Job("publish", parent_job="load", notify=notify))
+    return world
+
+
+def test_an_urgent_job_that_is_blocked_pages_and_makes_the_broken_one_urgent():
+    world = chain(replace(URGENT, to=("other",)))
+    quiet(world)
+    play(world, "sync", "xx")
+    assert world.store.states["publish"].outage.detail == "it waits for sync, which has failed"
+    play(world, "sync", ".")
+    assert (world.news(), world.news("other")) == (["sync fails", "sync works"], ["publish fails", "publish works"])
+
+
+def test_an_urgent_job_does_not_wait_for_the_patience_of_the_job_above():
+    world = chain(URGENT, notify=Notify(after="3"))
+    play(world, "sync", "x")
+    assert world.news() == ["publish fails"]
+
+
+@pytest.mark.parametrize(("to", "news"), [(None, []), (("other",), ["publish fails"])])
+def test_an_ordinary_blocked_job_is_only_told_if_it_has_other_channels(to, news):
+    world = chain(Notify(to=to))
+    play(world, "sync", "x")
+    assert (world.news(), world.news("other")) == (["sync fails"], news)
+
+
+def test_a_message_stops_waiting_when_its_job_becomes_urgent():
+    world = hourly()
+    quiet(world)
+    play(world, "sync", "x")
+    world.put(replace(world.store.jobs["sync"], notify=URGENT))
+    world.run(2 * MINUTE)
+    assert world.news() == ["sync fails"]
+
+
+# ---- overlaps and pauses
+
+
+@pytest.mark.parametrize(("notify", "minutes"), [(Notify(), 20), (URGENT, 10)])
+def test_runs_that_are_always_killed_by_the_next_are_told(notify, minutes):
+    world = OnCall()
+    world.duration = 1000 * DAY
+    world.job("hangs", fails=False, concurrency=Concurrency.CANCEL_OTHER, notify=notify)
+    world.run(minutes * MINUTE)
+    assert world.news() == []
+    world.run(2 * MINUTE)
+    assert world.said() == [[("hangs", Problem.MISSED, False)]]
+
+
+def test_a_failure_whose_retry_is_cancelled_is_told():
+    world = OnCall()
+    world.job("sync", "1m", concurrency=Concurrency.CANCEL_OTHER, retries=1, retry=Retry(initial=2 * MINUTE))
+    world.run(4 * MINUTE)
+    assert world.said() == [[("sync", Problem.FAILED, False)]]
+
+
+def test_a_pause_is_told_for_urgent_jobs_and_last_fires():
+    world = OnCall()
+    world.job("ordinary", fails=False)
+    world.job("payroll", fails=False, notify=URGENT)
+    world.put(Job("once", schedule=f"@at {rfc3339(world.now + 5 * MINUTE)}"))
+    world.pause(on=True)
+    world.run(HOUR)
+    assert world.news() == ["once fails, payroll fails"]
+
+
+def test_a_fire_waits_for_the_run_of_a_backfill_and_goes_before_its_next():
+    world = hourly(concurrency=Concurrency.FORBID)
+    world.duration = 1000 * DAY
+    world.backfill("sync", Backfill(world.now, "anna", 0, 2, BackfillPolicy.ALL, 1, (1, 2)))
+    world.run(35 * MINUTE)
+    node, world.duration = world.nodes["n1"], 0
+    node.running = dict.fromkeys(node.running, world.now)
+    world.run(5 * MINUTE)
+    assert [world.history[key].trigger for key in node.starts] == [Trigger.BACKFILL, Trigger.SCHEDULE, Trigger.BACKFILL]
+
+
+# ---- channels
+
+
+@pytest.mark.parametrize(
+    ("to", "reason"), [("gone", "there is no channel gone"), ("down", "it is broken"), ("owner", "it is broken")]
+)
+def test_the_default_channel_hears_what_cannot_be_delivered_and_its_end(to, reason):
+    world = hourly(notify=Notify(to=(to,)), owner_email="anna@example.com")
+    world.channel("down")
+    world.broken = {"down", "owner"}
+    play(world, "sync", "x")
+    assert (last_subject(world).instead_of, last_subject(world).undelivered) == (to, reason)
+    world.crash()
+    play(world, "sync", "x..")
+    assert world.news() == ["sync fails", "sync works"]
+
+
+def test_a_channel_that_has_rejected_a_message_is_told_again_once_it_is_changed():
+    world = hourly()
+    world.broken.add("ops")
+    play(world, "sync", "x")
+    (id,) = world.store.notifications
+    world.board.outbox.deliveries.append(Delivery(id, world.now, "no such address", rejected=True))
+    world.broken.clear()
+    play(world, "sync", "x")
+    assert world.news() == []
+    world.channel("ops", default=True, description="repaired")
+    world.run(2 * MINUTE)
+    assert world.news() == ["sync fails"]
+
+
+def test_urgent_jobs_go_to_the_pager_and_all_to_the_chat():
+    world = OnCall()
+    world.channel("pager", receives=Receives.URGENT)
+    world.channel("chat", receives=Receives.ALL)
+    world.fail_once("report", notify=Notify(to=("ops",)))
+    world.fail_once("payroll", notify=URGENT)
+    world.fail_once("muted", notify=replace(URGENT, to=()))
+    assert (world.news("pager"), world.news("chat")) == (["payroll fails"], ["report fails", "payroll fails"])

@@ -1,0 +1,32 @@
+"""Every failure reaches somebody in time, and the checker notices if one doesn't."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.conftest import seeds
+from tests.simulation.guarantee.checker import HOUR, Checker
+from tests.simulation.guarantee.week import Week
+
+
+@pytest.mark.parametrize("seed", seeds(12, full=2000))
+def test_the_guarantee_holds_for_a_week(seed):
+    assert [*Checker(Week(seed).live()).findings()] == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("kind", "spoil"),
+    [
+        ("never", lambda one: None),
+        ("late", lambda one: one._replace(time=one.time + HOUR)),
+        ("untrue", lambda one: one._replace(says="works")),
+        ("untrue", lambda one: one._replace(says="broken")),
+        ("no recovery", lambda one: None if one.says == "works" else one),
+    ],
+)
+def test_the_checker_finds_spoiled_messages(kind, spoil):
+    log = Week(2).live()
+    for messages in log.messages.values():
+        messages[:] = filter(None, map(spoil, messages))
+    assert kind in {finding.kind for finding in Checker(log).findings()}
