@@ -9,6 +9,7 @@ import pytest
 from dkronpy.model.hidden_options import HIDDEN
 from tests.cluster.dashboard.conftest import Dashboard
 from tests.cluster.dashboard.test_forms import choose, shows_error
+from tests.support.waiting import until
 
 pytestmark = pytest.mark.needs("chromium-headless-shell", "chromedriver", "axe.js", "etcd")
 
@@ -86,6 +87,7 @@ def test_the_form_warns_of_a_plain_password_and_keeps_it_without_showing_it(dash
     assert row["action"] == "unchanged"
 
     dashboard.open("/new?from=query")
+    until(lambda: browser.refused(400), 60, "the form's preview is refused for the hidden password")
     browser.click("button", "Create")
     shows_error(browser, "executor_config.password", "write the value again")
     assert browser.refused(400) >= 1

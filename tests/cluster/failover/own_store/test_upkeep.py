@@ -89,6 +89,8 @@ def test_new_versions_and_keys_take_effect_while_jobs_run(make_cluster: Callable
         until(lambda o=operation, key=key: done(cluster.any(), o, key), 60, f"all nodes {operation} the key")
     restarted(cluster, pids)
     s3 = cluster.servers[2]
+    s3.call("POST", "/v1/nodes/s3/drain")  # an order that is on its way would be lost with the disk
+    assert cluster.judge(since, time.time() + 2).missed == []
     s3.stop()
     s3.clean_up()
     shutil.rmtree(s3.data)
