@@ -3755,6 +3755,11 @@ paths:
           description: If one job can't be stored, store none, and answer with an error.
           allowEmptyValue: true
           schema: {type: string}
+        - name: warnings
+          in: query
+          description: 'Answer `success create NAME (warning: …)` for a job that lacks a channel, a secret, a calendar or mail for its owner.'
+          allowEmptyValue: true
+          schema: {type: string}
       requestBody:
         description: What `GET /v1/jobs` returned. It can also be a file in the field `file` of a form (`multipart/form-data`).
         required: true

@@ -137,8 +137,9 @@ class RestoreRoutes:
         if backup.refused:
             log.warning("a restore has left out %s", first_names([name for name, _ in backup.refused]))
         await self._counted(backup.counters)
-        provisions = self._context.provisions
-        results = [_success(name, provisions.lacks(job)) async for name, job in unhurried(backup.jobs.items())]
+        provisions, warnings = self._context.provisions, present(request, "warnings")
+        jobs = unhurried(backup.jobs.items())
+        results = [_success(name, provisions.lacks(job) if warnings else ()) async for name, job in jobs]
         results += [f"fail create {name}: {error}" for name, error in backup.refused]
         return answer(request, encode(results).decode())
 
@@ -169,7 +170,7 @@ class RestoreRoutes:
 
 
 def _success(name: str, lacks: Sequence[str]) -> str:
-    """Warnings get no item of their own, because clients count the items, or take all but successes for failures."""
+    """Warnings are only added on request, because scripts for Dkron take the rest of the item for the name."""
     return f"success create {name}" + (f" (warning: {'; '.join(lacks)})" if lacks else "")
 
 

@@ -34,7 +34,9 @@ async def warnings(api: TestClient | Person, path: str = "/v1/overview") -> list
     ],
 )
 async def test_they_are_named_until_they_are_changed(api: TestClient, fields: dict[str, Any], lack: str) -> None:
-    named, whole = await restored(api, json.dumps([job("invoices", **fields), job("whole")]))
+    backup = json.dumps([job("invoices", **fields), job("whole")])
+    assert await restored(api, backup) == ["success create invoices", "success create whole"]
+    named, whole = await restored(api, backup, "?warnings")
     assert named.startswith(f"success create invoices (warning: {lack}")
     assert "fail" not in named
     assert whole == "success create whole"

@@ -30,9 +30,9 @@ DKRON_BACKUP = """[
 ]"""
 
 
-async def restored(api: TestClient, data: Any) -> list[str]:
+async def restored(api: TestClient, data: Any, query: str = "") -> list[str]:
     """Return the list in the answer's string."""
-    async with api.post("/v1/restore", data=data) as response:
+    async with api.post(f"/v1/restore{query}", data=data) as response:
         assert response.status == 200, await response.text()
         text = await response.json()
         assert isinstance(text, str)
