@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from dkronpy.api.explain_words import person
 from dkronpy.model.channel import Channel, ChannelRecord
 from dkronpy.model.execution import Execution, Reason, State
+from dkronpy.model.explanation import REPLACED
 from dkronpy.model.job import Job
 from dkronpy.model.notification import Event, Notification, Occasion, Outage, Problem, Subject, Urgency
 from dkronpy.model.silence import Silence
@@ -393,5 +394,5 @@ def _story(subject: Subject) -> tuple[bool, int]:
 def _gave_way(execution: Execution) -> bool:
     """Whether it was skipped or killed for another run of its job."""
     if execution.state is State.KILLED:
-        return execution.attempt == 1 and "newer run" in execution.error
+        return execution.attempt == 1 and execution.error == REPLACED
     return execution.state is State.SKIPPED and execution.reason in _OVERLAPS

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import heapq
 import logging
+from functools import partial
 from typing import Final
 
 from aiohttp import web
@@ -17,7 +18,7 @@ from dkronpy.api.context import Context
 from dkronpy.api.job_json import unhurried
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import SkippedJobShape, pause_shape
-from dkronpy.catalog.chains import descendants
+from dkronpy.catalog.chains import definition
 from dkronpy.history.contract import HistoryError, Query
 from dkronpy.model.access import Need
 from dkronpy.model.execution import Reason, State
@@ -26,6 +27,7 @@ from dkronpy.model.notification import Urgency
 from dkronpy.model.records import Pause
 from dkronpy.model.times import rfc3339
 from dkronpy.planning.fires import readable_schedule
+from dkronpy.planning.oncall.chains import is_urgent
 
 log = logging.getLogger(__name__)
 
@@ -112,9 +114,7 @@ class PauseRoutes:
         }
 
     def _counts_as_urgent(self, job: Job) -> bool:
-        jobs = self._mirror.jobs
-        below = descendants(self._mirror, job.name) if job.name in self._mirror.dependents else ()
-        return _is_urgent(job) or any(_is_urgent(jobs[name].value) for name in below)
+        return is_urgent(job, partial(definition, self._mirror), self._mirror.dependents)
 
 
 def _starts_here(job: Job) -> bool:

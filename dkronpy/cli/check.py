@@ -24,7 +24,7 @@ _ABOUT: Final = "check a job's last result and its age, or the cluster, as a Nag
 _MORE: Final = """\
 Exit codes are those of Nagios plugins:
   0 ok        the newest run succeeded
-  1 warning   it failed on some of its nodes, or a run is late, long or unusual
+  1 warning   it failed on some of its nodes, or a run is late or takes too long
   2 critical  it failed, a fire did not run, or the job waits for a broken one
   3 unknown   the job has not run, or the server does not answer
 A job with exit_codes: nagios reports its own result, or unknown if a run has
@@ -45,7 +45,7 @@ _BY_PROBLEM: Final = {
     "missed": (CheckStatus.CRITICAL, "a fire did not run"),
     "late": (CheckStatus.WARNING, "a run is late"),
     "long": (CheckStatus.WARNING, "a run takes too long"),
-    "unusual": (CheckStatus.WARNING, "a run looks unusual"),
+    "unusual": (CheckStatus.OK, "a run looks unusual"),
 }
 _ENDED: Final = "success,failed,timed_out,killed,lost"
 _CLUSTER: Final = "cluster"

@@ -220,7 +220,7 @@ def _ended(facts: Facts, job: JobFacts, words: Words) -> Words:
         return Words(Standing.RELAPSED, "worked for a while, but is broken again")
     if job.subject.flapping is not None:
         return Words(Standing.STEADY, f"has stayed well since {day(job.job, facts.now, job.subject.ended)}")
-    if outage.blocked_by:  # it need not have run yet
+    if outage.blocked_by:
         return words._replace(standing=Standing.UNBLOCKED, verb=Standing.UNBLOCKED.one)
     slow = words.standing in (Standing.LATE, Standing.LONG) and len(job.run) > 0 and not job.failed
     if not facts.is_known(job):

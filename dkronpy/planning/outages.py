@@ -247,9 +247,11 @@ def overlapped(board: Board, state: JobState, job: Job, result: Execution) -> Jo
 
 def paused(board: Board, state: JobState, job: Job, result: Execution) -> JobState:
     """Return the job's state after fires that a pause has skipped. Whoever pauses expects that, but may not think of
-    urgent jobs, or of those that never fire again. The fires of a restored backup ran elsewhere."""
-    if board.pause is None or board.pause.restored:
-        return state
+    urgent jobs, or of those that never fire again."""
+    if board.pause is None or board.pause.restored or job.external:
+        return state  # they ran elsewhere
+    if job.disabled or board.exclusions.at(job, result.fire) is not None:
+        return state  # they would not have run anyway
     why = "all scheduling was paused"
     if _is_last_fire(board, job, result):
         return did_not_run(board, state, job, result, f"its last fire was skipped: {why}")

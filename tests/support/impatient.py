@@ -13,6 +13,7 @@ from dkronpy.agent.watchdog import alarms, inquiry, node_faults, overdue_fires, 
 from dkronpy.cli.main import main
 from dkronpy.leader import leader
 from dkronpy.planning.board import Board
+from dkronpy.planning.rounds import alarms as alarm_rounds
 from dkronpy.planning.step import Step
 from dkronpy.store import monitored
 from tests.support.held_back import hold_back
@@ -25,6 +26,7 @@ WAITS: Final[dict[ModuleType, dict[str, float]]] = {
     monitored: {"ROLL_CALL": 1.0},
     node_faults: {"CAUSE_KNOWN": 3.0},
     overdue_fires: {"LATE": 5_000_000_000},
+    alarm_rounds: {"REBOOT": 0},
     status: {"DISK_INTERVAL": 0.5},
     standstill: {"LASTING": LASTING, "OBJECTION": 5.0, "TAKE_OVER": 60.0, "AGAIN": 2.0, "OVER": 2.0},
     watchdog: {

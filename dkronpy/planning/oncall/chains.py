@@ -21,9 +21,8 @@ def stoppage(state: JobState | None, *, slow: bool = False) -> Problem | None:
     count with `slow`."""
     if state is None or (outage := state.outage) is None or outage.ended or outage.blocked_by:
         return None
-    problem = outage.newest or outage.problem
-    stops = problem in (Problem.FAILED, Problem.MISSED) or outage.problem is Problem.FAILED
-    return problem if stops or (slow and problem is not Problem.UNUSUAL) else None
+    stopping = (Problem.FAILED, Problem.MISSED, *((Problem.LATE, Problem.LONG) if slow else ()))
+    return next((problem for problem in (outage.newest, outage.problem) if problem in stopping), None)
 
 
 def broken_above(job: Job, job_of: JobOf, problem_of: Callable[[str], Problem | None]) -> frozenset[str]:

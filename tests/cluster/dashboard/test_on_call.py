@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Generator
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -251,14 +252,16 @@ def test_a_chain_whose_first_step_failed_looks_broken(on_call: Dashboard) -> Non
     browser.until("!document.querySelector('.trouble, .graph .fill-bad')")
 
 
-def test_a_job_that_flaps_is_marked(on_call: Dashboard) -> None:
+def test_a_job_that_flaps_is_marked(on_call: Dashboard, tmp_path: Path) -> None:
     browser = on_call.browser
     on_call.job("call-flaky", schedule="@manually", tags=ONE)
-    with receiver() as hook:
-        on_call.server.call("PUT", "/v1/channels/hook", {"webhook": hook.url, "rules": [{"jobs": ["call-flaky"]}]})
-        for number, code in enumerate((1, 0, 1, 0, 1), 1):
-            end(on_call, "call-flaky", code)
-            until(lambda number=number: len(hook.requests) == number, 60, "it is told, so the next one is news")
+    command = f"sh -c 'rmdir {tmp_path}/turn || ! mkdir {tmp_path}/turn'"  # runs by hand would not count
+    on_call.server.call(
+        "PATCH", "/v1/jobs/call-flaky", {"schedule": "@every 4s", "executor_config": {"command": command}}
+    )
+    until(lambda: on_call.server.call("GET", "/v1/jobs/call-flaky")["flapping"], 90, "the job flaps")
+    on_call.server.call("PATCH", "/v1/jobs/call-flaky", {"schedule": "@manually"})
+    end(on_call, "call-flaky", 1)
     on_call.open("/")
     browser.shows("call-flaky flaps")
     end(on_call, "call-flaky", 0)

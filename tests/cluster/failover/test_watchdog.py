@@ -107,6 +107,7 @@ def test_people_are_told_that_a_node_is_gone(watched: Cluster, mails: MailServer
     leader = watched.wait_for_leader()
     until(lambda: f"node/{agent.name}" in alarms(leader), 90, "there is an alarm")
     assert leader.call("GET", "/health")["alarms"] == [f"node/{agent.name}"]
+    until(lambda: subjects(mails), 90, "people are told that it is gone")
     watched.launch(agent)
     until(lambda: alarms(leader) == {}, 90, "the alarm ends")
     until(lambda: len(subjects(mails)) > 1, 90, "people are told that it is back")

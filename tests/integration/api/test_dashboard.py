@@ -269,7 +269,7 @@ async def test_reports_alarms_and_outages(node: ApiNode, api: TestClient) -> Non
     assert found["jobs"]["in_outage"] == 1
     assert found["outages"] == [
         {"job": "job1", "problem": "missed", "since": since, "count": 1, "node": "n2", "detail": ""}
-        | {"silence": None, "flapping": False, "urgent": False, "blocks": 0}
+        | {"silence": None, "flapping": False, "urgent": False, "blocks": 0, "blocked": False}
     ]
     for wanted, name in (("true", "job1"), ("false", "job2")):
         assert [job["name"] for job in await (await api.get(f"/v1/jobs?outage={wanted}")).json()] == [name]

@@ -117,6 +117,8 @@ def test_a_pause_is_told_for_urgent_jobs_and_last_fires():
     world.job("ordinary", fails=False)
     world.job("payroll", fails=False, notify=URGENT)
     world.put(Job("once", schedule=f"@at {rfc3339(world.now + 5 * MINUTE)}"))
+    world.job("holiday", fails=False, notify=URGENT, blackouts=(Blackout(start=world.now, end=world.now + DAY),))
+    world.job("elsewhere", fails=False, notify=URGENT, executor="external")
     world.pause(on=True)
     world.run(HOUR)
     assert world.news() == ["once fails, payroll fails"]
