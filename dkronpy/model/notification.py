@@ -139,6 +139,10 @@ class Problem(StrEnum):
     """Nothing is wrong: someone tests a channel."""
 
 
+SLOW: Final = (Problem.LATE, Problem.LONG)
+"""The problems of runs that may still succeed."""
+
+
 class Outage(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """The time during which a job does not work. Times in ns.
 
@@ -173,6 +177,8 @@ class Outage(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Whether people started all of its runs, or the one that ended it."""
     newest: Problem | None = None
     """The problem of the newest run, if that is another one."""
+    overdue: bool = False
+    """Whether one of its runs was late or took too long."""
     blocked_by: str = ""
     """The broken job above this one, if that is the reason. `detail` says so in words, and the job has no such run."""
     relapse: bool = False

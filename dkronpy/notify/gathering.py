@@ -45,6 +45,8 @@ def current(subject: Subject, mirror: Mirror, members: Iterable[Member], silence
             subject = _current_job(subject, newest, state.value)
         elif subject.occasion is not Occasion.CLOSED:
             relapsed = not newest.ended and newest.problem is not Problem.UNUSUAL
+    elif state is not None and subject.trend is None and not subject.ended:
+        subject = _forgotten(subject, state.value)
     taker = silences.taker(subject.name)
     taken_by = None if taker is None else taker.by
     return JobFacts(
@@ -54,6 +56,14 @@ def current(subject: Subject, mirror: Mirror, members: Iterable[Member], silence
         relapsed=relapsed,
         taken_by=subject.by if subject.occasion is Occasion.TAKEN else taken_by,
     )
+
+
+def _forgotten(subject: Subject, state: JobState) -> Subject:
+    """End the trouble of a job that has succeeded since it was disabled, which has left no outage in its state."""
+    outage, flapping, ended = subject.outage, subject.flapping, state.last_success or 0
+    if ended <= max(outage.since, outage.noticed):
+        return subject
+    return replace(subject, outage=replace(outage, ended=ended), flapping=flapping and replace(flapping, ended=ended))
 
 
 def _current_job(subject: Subject, newest: Outage, state: JobState) -> Subject:

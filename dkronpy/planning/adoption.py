@@ -74,6 +74,8 @@ def _adopt(board: Board, step: Step, name: str, edits: Sequence[Edit]) -> None:
             kept=state.spent,
             early=state.early,
             told=state.told,
+            # A new job of this name may have missed fires already.
+            outage=state.outage if state.outage is not None and state.outage.last > deletions[-1] else None,
             figures=Figures(origin=deletions[-1]),
         )
         board.purging[name] = deletions[-1]

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from dkronpy.model.execution import BY_HAND, Execution, Reason, State, Trigger
 from dkronpy.model.figures import RunMark
 from dkronpy.model.job import Job, JobState, JobStatus
-from dkronpy.model.notification import Event, Outage, Problem
+from dkronpy.model.notification import SLOW, Event, Outage, Problem
 from dkronpy.model.told import Told
 from dkronpy.model.units import SECOND, whole_seconds
 from dkronpy.planning.board import Board
@@ -56,7 +56,7 @@ def failing(
     agenda, old, now = board.agenda, state.outage, board.now
     where = (*where[:_NAMED], "") if len(where) > _NAMED else tuple(where or filter(None, [node]))
     new = Outage(problem, since, agenda.due(now), group, group, count, node, detail)
-    new = replace(new, noticed=now, where=where, cause=cause, by_hand=by_hand)
+    new = replace(new, noticed=now, where=where, cause=cause, by_hand=by_hand, overdue=problem in SLOW)
     if old is None or (old.ended and not _is_resumed(board, job, state, old)):
         outage, state = following(board, job, old, new), replace(state, told=state.told or Told())
     else:
@@ -78,8 +78,11 @@ def failing(
 def _continued(old: Outage, new: Outage) -> Outage:
     """Return an outage with one more problem. It is due again if that is news."""
     count, by_hand = old.count + new.count, old.by_hand and new.by_hand
+    overdue = old.overdue or new.overdue
     if _is_worse(old, new.problem, new.node) or old.blocked_by or by_hand != old.by_hand:
-        return replace(new, since=old.since, group=old.group or new.group, count=count, by_hand=by_hand)
+        return replace(
+            new, since=old.since, group=old.group or new.group, count=count, by_hand=by_hand, overdue=overdue
+        )
     return replace(
         old,
         last=new.last,
@@ -89,6 +92,7 @@ def _continued(old: Outage, new: Outage) -> Outage:
         noticed=new.noticed,
         where=new.where,
         cause=new.cause,
+        overdue=overdue,
         newest=None if new.problem is old.problem else new.problem,
     )
 
@@ -183,11 +187,17 @@ def run_failed(board: Board, state: JobState, job: Job, run: Run, *, killed_by: 
         Problem.FAILED,
         run.group,
         since=run.ended,
+        count=1 + _uncounted(state),
         node=away[0] if away and len(away) == len(bad) else "",
         where=[execution.node for execution in bad],
         cause=cause,
         by_hand=run.by_hand,
     )
+
+
+def _uncounted(state: JobState) -> int:
+    """Return how many runs were displaced just before an outage that begins now."""
+    return 0 if covers(state.outage, Problem.MISSED) else state.overlaps
 
 
 def outdated(board: Board, job: str, before: JobState, after: JobState) -> JobState:
@@ -210,7 +220,7 @@ def did_not_run(board: Board, state: JobState, job: Job, result: Execution, deta
         since=result.group if result.trigger is Trigger.BACKFILL else result.fire,
         node=away_node(board, state, job) if lacks_node else "",
         detail=detail,
-        count=result.count,
+        count=result.count + _uncounted(state),
         by_hand=result.trigger in BY_HAND,
     )
 
@@ -229,12 +239,11 @@ def displaced(board: Board, state: JobState, job: Job, result: Execution, verb: 
     keeps happening; for an urgent job, as soon as a failure would be."""
     count = state.overlaps + result.count
     urgent = result.trigger not in BY_HAND and board.is_urgent(job)
-    state, lasts = replace(state, overlaps=count), covers(state.outage, Problem.MISSED)
-    if not lasts and count < (job.notify.failures if urgent else MAX_DISPLACED):
-        return state
-    noun = "run" if result.attempt else "fire"
-    which = f"{count} {noun}s in a row were" if count > 1 else f"a {noun} was"
-    return did_not_run(board, state, job, result if lasts else replace(result, count=count), f"{which} {verb}: {why}")
+    if covers(state.outage, Problem.MISSED) or count >= (job.notify.failures if urgent else MAX_DISPLACED):
+        noun = "run" if result.attempt else "fire"
+        which = f"{count} {noun}s in a row were" if count > 1 else f"a {noun} was"
+        state = did_not_run(board, state, job, result, f"{which} {verb}: {why}")
+    return replace(state, overlaps=count)
 
 
 def overlapped(board: Board, state: JobState, job: Job, result: Execution) -> JobState:

@@ -11,7 +11,6 @@ from dkronpy.model.notification import Problem
 from dkronpy.model.units import DAY, SECOND, format_duration, whole_seconds
 from dkronpy.planning.board import Board
 from dkronpy.planning.counters import KNOWN
-from dkronpy.planning.oncall.timing import is_ripe
 from dkronpy.planning.outages import away_node, covers, failing, is_silent
 from dkronpy.planning.run import Run
 from dkronpy.planning.step import Step
@@ -69,12 +68,12 @@ def find_overdue(board: Board, step: Step, now: int) -> None:
 
 
 def _is_known(board: Board, name: str, problem: Problem, node: str = "", *, by_hand: bool = False) -> bool:
-    """Whether the job's outage covers the problem. It doesn't while it waits for failures in a row, which a run that
-    hangs or waits never adds to."""
+    """Whether the job's outage covers the problem. The job, or one below it, may wait for failures in a row, to which
+    a run that hangs or waits never adds. Then the outage must say that a run is overdue."""
     job, outage = board.known_job(name), board.state(name).outage
     if job is None or outage is None or (outage.by_hand and not by_hand) or not covers(outage, problem, node):
         return False
-    return job.notify.failures == 1 or is_ripe(job, outage, board.now)
+    return outage.overdue or (job.notify.failures == 1 and name not in board.dependents)
 
 
 def _open_runs(board: Board) -> Iterator[Run]:

@@ -213,7 +213,7 @@ def _record(board: Board, step: Step, result: Execution) -> None:
     step.results.append((result, None))
     if result.left_out:
         count_missed(board, step, result)
-    elif result.trigger not in BY_HAND and (job := board.job_of(result)) is not None:
+    elif result.trigger not in BY_HAND and (job := board.current(result.job)) is not None:
         state = before = board.state(job.name)
         if result.reason == Reason.PAUSED:
             state = paused(board, state, job, result)

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Mapping
 
 from dkronpy.model.dependency import Dependency, Outcome, Parent, Require
 from dkronpy.model.job import Job, JobState
-from dkronpy.model.notification import Problem, Urgency
+from dkronpy.model.notification import SLOW, Problem, Urgency
 
 JobOf = Callable[[str], Job | None]
 
@@ -21,7 +21,7 @@ def stoppage(state: JobState | None, *, slow: bool = False) -> Problem | None:
     count with `slow`."""
     if state is None or (outage := state.outage) is None or outage.ended or outage.blocked_by:
         return None
-    stopping = (Problem.FAILED, Problem.MISSED, *((Problem.LATE, Problem.LONG) if slow else ()))
+    stopping = (Problem.FAILED, Problem.MISSED, *(SLOW if slow else ()))
     return next((problem for problem in (outage.newest, outage.problem) if problem in stopping), None)
 
 

@@ -6,7 +6,7 @@ from typing import Final
 
 from dkronpy.model.calendar import Blackout
 from dkronpy.model.job import Job
-from dkronpy.model.notification import Outage, Problem
+from dkronpy.model.notification import SLOW, Outage, Problem
 from dkronpy.model.units import DAY, MINUTE, SECOND
 from dkronpy.planning.oncall.silences import next_quiet, quiet_until
 from dkronpy.schedule.zones import DAY as SECONDS_A_DAY
@@ -23,7 +23,7 @@ def is_ripe(job: Job, outage: Outage, now: int) -> bool:
     next run won't mend: a run that hangs or waits, or a fire that can't start although no node is away."""
     notify, problems = job.notify, {outage.problem, outage.newest}
     cannot_start = Problem.MISSED in problems and not (outage.node or outage.blocked_by or job.external)
-    stuck = not outage.ended and (cannot_start or Problem.LONG in problems or Problem.LATE in problems)
+    stuck = not outage.ended and (cannot_start or outage.overdue or outage.problem in SLOW)
     lasted = not notify.patience or (outage.ended or now) >= outage.since + notify.patience
     return lasted and (stuck or outage.count >= notify.failures)
 

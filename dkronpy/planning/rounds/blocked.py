@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.model.job import Job, JobState
-from dkronpy.model.notification import Event, Outage, Problem, Urgency
+from dkronpy.model.notification import SLOW, Event, Outage, Problem, Urgency
 from dkronpy.model.told import Receiver, Told
 from dkronpy.planning.board import Board
 from dkronpy.planning.oncall.chains import broken_above, stoppage
@@ -16,7 +16,6 @@ from dkronpy.planning.oncall.recipients import receiver_of, recipients
 from dkronpy.planning.oncall.timing import is_ripe
 from dkronpy.planning.outages import covers, following
 
-_SLOW: Final = (Problem.LATE, Problem.LONG)
 _WORDS: Final = {
     Problem.FAILED: "has failed",
     Problem.MISSED: "did not run",
@@ -49,7 +48,7 @@ def with_blockage(board: Board, job: Job, due: int) -> JobState:
     ]
     if not blockages:
         return state
-    new = max(blockages, key=lambda one: (is_ripe(job, one, board.now), not one.by_hand, -one.since))
+    new = max(blockages, key=lambda one: (is_ripe(job, one, board.now), not one.by_hand, one.count))
     if old is None:
         new = following(board, job.name, state.outage, new)
     else:
@@ -61,9 +60,9 @@ def with_blockage(board: Board, job: Job, due: int) -> JobState:
 
 def _blockage(name: str, cause: Outage, state: JobState, due: int) -> Outage:
     """Return the outage of a job that waits for the broken one of this name."""
-    problem = cause.newest if cause.newest and cause.newest in _SLOW else cause.problem
+    problem = cause.newest if cause.newest and cause.newest in SLOW else cause.problem
     return Outage(
-        Problem.LATE if problem in _SLOW else Problem.MISSED,
+        Problem.LATE if problem in SLOW else Problem.MISSED,
         max(cause.since, state.status_group),
         due,
         count=cause.count,
@@ -72,6 +71,7 @@ def _blockage(name: str, cause: Outage, state: JobState, due: int) -> Outage:
         where=cause.where,
         by_hand=cause.by_hand,
         blocked_by=name,
+        overdue=cause.overdue,
     )
 
 

@@ -219,7 +219,8 @@ class Checker:
                 newest = max(newest, event.run)
             if event.what == "worked" or switched_off or not own:
                 row, displaced = [], 0
-            if not (own and settings) or event.what in ("worked", "ended"):
+            orphan = any(event.run / 1e9 <= since <= time and not one for since, one in self.log.settings[job])
+            if orphan or not (own and settings) or event.what in ("worked", "ended"):
                 continue
             about, urgent = f"{event.what} {event.note}".strip(), self.is_urgent(job, time)
             if event.what in OVERDUE:

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import pytest
 
-from tests.conftest import seeds
+from tests.conftest import QUICK, seeds
 from tests.simulation.guarantee.checker import HOUR, Checker
 from tests.simulation.guarantee.week import Week
 
+RARE = (137, 148, 174, 267, 855, 921, 1008, 1449, 1502, 1518)
+"""Weeks in which features meet that seldom do."""
 
-@pytest.mark.parametrize("seed", seeds(12, full=2000))
+
+@pytest.mark.parametrize("seed", sorted({*seeds(8, full=2000), *(() if QUICK else RARE)}))
 def test_the_guarantee_holds_for_a_week(seed):
     assert [*Checker(Week(seed).live()).findings()] == []
 
