@@ -180,7 +180,7 @@ class Inquiry:
     def _answer(self, channel: str) -> Answer:
         trouble, records = self._trouble, self._records
         own = [one for one in self._messages if one.notification.channel == channel]
-        about = [one for one in own if trouble.is_in(one.subject.outage) and not _is_recovery(one.subject)]
+        about = [one for one in own if trouble.is_in(one.subject.outage) and not one.subject.is_recovery]
         known = self._known(own)
         unbroken = bool(known) and known[-1].subject.outage.since >= records.streak.worked
         news = any(one.occasion.is_first and one.outage.last == trouble.group for _, one in about)
@@ -379,11 +379,6 @@ def subjects_of(job: str, notification: Notification) -> Iterator[Subject]:
 def _best(messages: Sequence[_Message]) -> _Message:
     """Return the first message that was sent, or else the newest."""
     return next((one for one in messages if one.notification.sent), messages[-1])
-
-
-def _is_recovery(subject: Subject) -> bool:
-    """Whether it only tells the end of trouble that the receiver knew of."""
-    return subject.ended > 0 and subject.outage.recovery_due > 0
 
 
 def _story(subject: Subject) -> tuple[bool, int]:

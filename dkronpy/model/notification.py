@@ -283,6 +283,11 @@ class Subject(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         return self.outage.ended if self.flapping is None else self.flapping.ended
 
     @property
+    def is_recovery(self) -> bool:
+        """Whether it only tells the end of trouble that the receiver knew of."""
+        return self.ended > 0 and self.outage.recovery_due > 0
+
+    @property
     def calms(self) -> bool:
         """Whether it says that the trouble is over, or that somebody works on it."""
         return self.ended > 0 or self.occasion is Occasion.TAKEN

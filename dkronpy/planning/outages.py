@@ -248,10 +248,7 @@ def displaced(board: Board, state: JobState, job: Job, result: Execution, verb: 
 
 def overlapped(board: Board, state: JobState, job: Job, result: Execution) -> JobState:
     """Return the job's state after a fire that was skipped because an earlier run is in flight."""
-    why = _running(board, job.name) or result.error
-    if _is_last_fire(board, job, result):
-        return did_not_run(board, state, job, result, f"its last fire was skipped: {why}")
-    return displaced(board, state, job, result, "skipped", why)
+    return _skipped(board, state, job, result, _running(board, job.name) or result.error)
 
 
 def paused(board: Board, state: JobState, job: Job, result: Execution) -> JobState:
@@ -261,10 +258,14 @@ def paused(board: Board, state: JobState, job: Job, result: Execution) -> JobSta
         return state  # they ran elsewhere
     if job.disabled or board.exclusions.at(job, result.fire) is not None:
         return state  # they would not have run anyway
-    why = "all scheduling was paused"
+    matters = board.is_urgent(job) or _is_last_fire(board, job, result)
+    return _skipped(board, state, job, result, "all scheduling was paused") if matters else state
+
+
+def _skipped(board: Board, state: JobState, job: Job, result: Execution, why: str) -> JobState:
     if _is_last_fire(board, job, result):
         return did_not_run(board, state, job, result, f"its last fire was skipped: {why}")
-    return displaced(board, state, job, result, "skipped", why) if board.is_urgent(job) else state
+    return displaced(board, state, job, result, "skipped", why)
 
 
 def _is_last_fire(board: Board, job: Job, result: Execution) -> bool:

@@ -68,8 +68,8 @@ def find_overdue(board: Board, step: Step, now: int) -> None:
 
 
 def _is_known(board: Board, name: str, problem: Problem, node: str = "", *, by_hand: bool = False) -> bool:
-    """Whether the job's outage covers the problem. The job, or one below it, may wait for failures in a row, to which
-    a run that hangs or waits never adds. Then the outage must say that a run is overdue."""
+    """Whether the job's outage covers the problem. If the job or a dependent may count failures in a row, the outage
+    must also be marked as overdue, because a run that hangs or waits never adds to that count."""
     job, outage = board.known_job(name), board.state(name).outage
     if job is None or outage is None or (outage.by_hand and not by_hand) or not covers(outage, problem, node):
         return False

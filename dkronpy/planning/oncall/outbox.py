@@ -282,8 +282,7 @@ class Outbox:
 
 def _is_good_news(subject: Subject) -> bool:
     """Whether it only calms a receiver that has heard of the trouble."""
-    recovery = subject.ended > 0 and subject.outage.recovery_due > 0
-    return recovery or subject.occasion in (Occasion.TAKEN, Occasion.CLOSED)
+    return subject.is_recovery or subject.occasion in (Occasion.TAKEN, Occasion.CLOSED)
 
 
 def _story(subject: Subject) -> _Story | None:

@@ -25,7 +25,7 @@ _WORDS: Final = {
 
 
 def below_broken(board: Board, names: Iterable[str]) -> list[str]:
-    """Return the jobs below those of these that are broken."""
+    """Return the descendants of the broken jobs among `names`."""
     found: dict[str, None] = {}
     parents = [name for name in names if name in board.dependents and stoppage(board.state(name), slow=True)]
     for parent in parents:
@@ -76,8 +76,8 @@ def _blockage(name: str, cause: Outage, state: JobState, due: int) -> Outage:
 
 
 def _blockers(board: Board, job: Job) -> Iterable[str]:
-    """Return the broken jobs for which the job waits. Unless it is urgent, those don't count whose messages reach all
-    of its receivers, because these messages name it."""
+    """Return the broken jobs for which the job waits. Unless the job is urgent, a broken one is left out if its
+    messages, which name the job, reach all of the job's receivers."""
     urgent = job.notify.level is Urgency.URGENT
     names = broken_above(job, board.known_job, lambda name: stoppage(board.state(name), slow=urgent))
     return [name for name in names if urgent or not _receivers(board, job.name) <= _receivers(board, name)]
