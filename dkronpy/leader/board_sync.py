@@ -174,6 +174,7 @@ def snapshot(mirror: Mirror, edits: dict[str, Sequence[Edit]], now: int) -> Snap
         reports={run: report.value for run, report in mirror.host_reports.items()},
         roles={name: role.value for name, role in mirror.roles.items()},
         channels={name: record.value.channel for name, record in mirror.channels.items()},
+        channels_changed={name: record.value.since for name, record in mirror.channels.items()},
         notifications={id: notification.value for id, notification in mirror.notifications.items()},
         alarms={name: alarm.value for name, alarm in mirror.alarms.items()},
         silences={id: silence.value for id, silence in mirror.silences.items()},

@@ -323,6 +323,8 @@ class Notification(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Whether it collects what happens while its channel is quiet."""
     rejected: bool = False
     """Whether it was given up at once, because the receiver rejects it for good."""
+    offered_to: tuple[str, ...] = ()
+    """The default channels that were offered its bad news, because it could not be delivered."""
 
     @property
     def team(self) -> str:

@@ -77,6 +77,8 @@ class Snapshot(msgspec.Struct, frozen=True):
     """What hosts have reported about runs elsewhere, by job and id."""
     roles: Mapping[str, Role] = {}
     channels: Mapping[str, Channel] = {}
+    channels_changed: Mapping[str, int] = {}
+    """When (ns) each channel was last changed."""
     notifications: Mapping[str, Notification] = {}
     alarms: Mapping[str, Alarm] = {}
     silences: Mapping[str, Silence] = {}
@@ -170,7 +172,7 @@ class Board(Definitions):
         """Deleted jobs whose history is to be deleted up to this group, once the board has no such run."""
         self._roles = dict(snapshot.roles)
         self._teams = Teams(self._roles.values())
-        self.outbox = Outbox(snapshot.channels, snapshot.notifications)
+        self.outbox = Outbox(snapshot.channels, snapshot.notifications, snapshot.channels_changed)
         # Leaders older than notifications drop that field of the cursor.
         notified = snapshot.cursor.notified or max((one.made for one in snapshot.notifications.values()), default=0)
         self.agenda = Agenda(snapshot.alarms, snapshot.silences, notified=notified, after=notify_after)

@@ -239,7 +239,13 @@ def displaced(board: Board, state: JobState, job: Job, result: Execution, verb: 
     keeps happening; for an urgent job, as soon as a failure would be."""
     count = state.overlaps + result.count
     urgent = result.trigger not in BY_HAND and board.is_urgent(job)
-    if covers(state.outage, Problem.MISSED) or count >= (job.notify.failures if urgent else MAX_DISPLACED):
+    outage = state.outage if covers(state.outage, Problem.MISSED) else None
+    keeps_happening = count >= (job.notify.failures if urgent else MAX_DISPLACED)
+    if outage is not None and not keeps_happening and outage.count + result.count < job.notify.failures:
+        # It counts as one more failure. A missed run would be told without waiting for the others.
+        state = replace(state, outage=replace(outage, count=outage.count + result.count, noticed=board.now))
+        board.agenda.add((job.name,), board.now)
+    elif outage is not None or keeps_happening:
         noun = "run" if result.attempt else "fire"
         which = f"{count} {noun}s in a row were" if count > 1 else f"a {noun} was"
         state = did_not_run(board, state, job, result, f"{which} {verb}: {why}")

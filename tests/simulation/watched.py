@@ -28,6 +28,7 @@ class Watched(World):
 
     def channel(self, name: str, **fields: Any) -> None:
         self.store.channels[name] = Channel(**(fields if "apprise" in fields else {"mail": MAIL, **fields}))
+        self.store.channels_changed[name] = self.now
         if self.board is not None:
             self.board.set_channel(name, self.store.channels[name])
 

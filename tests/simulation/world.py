@@ -66,6 +66,7 @@ class Records:
     calendars: dict[str, CalendarRecord] = field(default_factory=dict)
     backfills: dict[str, Backfill] = field(default_factory=dict)
     channels: dict[str, Channel] = field(default_factory=dict)
+    channels_changed: dict[str, int] = field(default_factory=dict)
     roles: dict[str, Role] = field(default_factory=dict)
     notifications: dict[str, Notification] = field(default_factory=dict)
     alarms: dict[str, Alarm] = field(default_factory=dict)
@@ -244,6 +245,7 @@ class World:
                 dependents={key: record.children for key, record in store.runs.items() if record.children},
                 roles=store.roles,
                 channels=store.channels,
+                channels_changed=store.channels_changed,
                 notifications=store.notifications,
                 alarms=store.alarms,
                 silences=store.silences,

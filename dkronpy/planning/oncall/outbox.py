@@ -56,10 +56,12 @@ class Delivery(msgspec.Struct, frozen=True):
 class Outbox:
     """The channels, and the notifications to them."""
 
-    def __init__(self, channels: Mapping[str, Channel], notifications: Mapping[str, Notification]) -> None:
+    def __init__(
+        self, channels: Mapping[str, Channel], notifications: Mapping[str, Notification], changed: Mapping[str, int]
+    ) -> None:
         self.channels = dict(channels)
-        self.changed: dict[str, int] = {}
-        """When (ns) this leader saw each channel change."""
+        self.changed = dict(changed)
+        """When (ns) each channel was last changed."""
         self.notifications = {id: notifications[id] for id in sorted(notifications)}
         """By id, oldest first."""
         self.unwritten: dict[str, None] = {}
@@ -88,8 +90,7 @@ class Outbox:
         """Give up what was to be sent to channels that no longer exist."""
         for id, one in list(self.notifications.items()):
             if not one.ended and one.channel != OWNER and one.channel not in self.channels:
-                self._put(id, given_up := replace(one, ended=now, error="the channel was deleted"))
-                self._forward(given_up, now)
+                self._put(id, self._forward(replace(one, ended=now, error="the channel was deleted"), now))
 
     def may_have_told(self, job: str, since: int) -> bool:
         """Whether a message about the job was sent at this time (ns) or later, or may be on its way. It says what held
@@ -244,7 +245,7 @@ class Outbox:
         new = replace(old, attempts=old.attempts + 1, error=delivery.error, rejected=delivery.rejected)
         longest = LONGEST_URGENT_WAIT if any(subject.urgent for subject in old.subjects) else LONGEST_WAIT
         if delivery.error and (delivery.rejected or old.attempts):
-            self._forward(new, now)
+            new = self._forward(new, now)
         if delivery.error and not delivery.rejected and new.attempts * longest < TRIED_FOR:
             self._put(id, replace(new, not_before=at + min(FIRST_WAIT << min(old.attempts, 20), longest)))
             return
@@ -261,23 +262,39 @@ class Outbox:
 
     # ---- what can't be delivered
 
-    def _forward(self, failed: Notification, now: int) -> None:
-        """Give the bad news of a notification to the default channels that don't get it anyway."""
+    def _forward(self, failed: Notification, now: int) -> Notification:
+        """Give the bad news of a notification to each default channel once, and return it with a note of that. What
+        was itself forwarded has gone to all of them already."""
         subjects = [
             replace(one, instead_of=failed.channel, undelivered=failed.error)
             for one in failed.subjects
-            if one.outage.of_job and not _is_good_news(one)
+            if one.outage.of_job and not _is_good_news(one) and not one.instead_of
         ]
-        for name in defaults(self.channels):
-            known: dict[tuple[str, bool], int] = {}
-            for _, other in self._to((name, "")):
-                for one in () if 0 < other.ended < failed.made else other.subjects:
-                    known[_topic(one)] = max(known.get(_topic(one), 0), one.outage.due)
-            new = [one for one in subjects if known.get(_topic(one), 0) < one.outage.due]
-            if self.channels[name].keeps_incidents:
-                new = [one for one in new if not one.ended and one.trend is None]
+        names = [name for name in defaults(self.channels) if name not in (failed.channel, *failed.offered_to)]
+        for name in names:
+            new = self._unknown_to(name, subjects, failed.made)
             self.add((name, ""), new, now)
             self.forwarded += [one.name for one in new]
+            if new and failed.more:
+                self._count_unlisted(name, failed)
+        return replace(failed, offered_to=(*failed.offered_to, *names))
+
+    def _unknown_to(self, channel: str, subjects: Sequence[Subject], since: int) -> list[Subject]:
+        """Return the subjects that concern a channel, and that it has not been given anyway since this time (ns)."""
+        known: dict[tuple[str, bool], int] = {}
+        for _, other in self._to((channel, "")):
+            for one in () if 0 < other.ended < since else other.subjects:
+                known[_topic(one)] = max(known.get(_topic(one), 0), one.outage.due)
+        if self.channels[channel].keeps_incidents:
+            subjects = [one for one in subjects if not one.ended and one.trend is None]
+        return [one for one in subjects if known.get(_topic(one), 0) < one.outage.due]
+
+    def _count_unlisted(self, channel: str, failed: Notification) -> None:
+        """Add the jobs that a forwarded notification has only counted to the channel's next one."""
+        for id, one in reversed(self._to((channel, ""))):
+            if id in self.unwritten and not one.ended and one.team == failed.team:
+                self._put(id, replace(one, more=one.more + failed.more))
+                return
 
 
 def _is_good_news(subject: Subject) -> bool:

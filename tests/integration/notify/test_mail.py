@@ -165,7 +165,7 @@ async def test_what_is_rejected_for_good_is_not_tried_again() -> None:
         assert server.asked == ["ops@example.com", "bob@example.com", "bob@example.com"]
         for server.reject, final in (("550 5.7.1 spam", True), ("451 4.3.0 busy", False), ("530 log in", False)):
             assert (await here.messenger.attempt("other", about)).rejected is final
-    outbox = Outbox({}, {"id": about})
+    outbox = Outbox({}, {"id": about}, {})
     outbox.record(second, here.now)
     assert (outbox.notifications["id"].ended, outbox.notifications["id"].rejected) == (second.at, True)
 

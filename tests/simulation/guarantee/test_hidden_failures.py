@@ -12,8 +12,8 @@ from dkronpy.model.job import Concurrency, Job, Retry
 from dkronpy.model.notification import Notify, Problem
 from dkronpy.model.records import Backfill, BackfillPolicy
 from dkronpy.model.times import rfc3339
-from dkronpy.model.units import DAY, HOUR, MINUTE
-from dkronpy.planning.oncall.outbox import Delivery
+from dkronpy.model.units import DAY, HOUR, MINUTE, SECOND
+from dkronpy.planning.oncall.outbox import MAX_SUBJECTS, Delivery
 from tests.simulation.test_on_call import URGENT, OnCall, hourly, play
 
 
@@ -124,6 +124,17 @@ def test_a_pause_is_told_for_urgent_jobs_and_last_fires():
     assert world.news() == ["once fails, payroll fails"]
 
 
+def test_a_skipped_fire_counts_as_one_of_the_failures_that_a_job_waits_for():
+    world = hourly(notify=replace(URGENT, after="3"))
+    play(world, "sync", "x")
+    world.pause(on=True)
+    world.run(HOUR)
+    world.pause(on=False)
+    assert world.news() == []
+    play(world, "sync", "x")
+    assert world.news() == ["sync fails"]
+
+
 def test_a_fire_waits_for_the_run_of_a_backfill_and_goes_before_its_next():
     world = hourly(concurrency=Concurrency.FORBID)
     world.duration = 1000 * DAY
@@ -152,7 +163,8 @@ def test_the_default_channel_hears_what_cannot_be_delivered_and_its_end(to, reas
     assert world.news() == ["sync fails", "sync works"]
 
 
-def test_a_channel_that_has_rejected_a_message_is_told_again_once_it_is_changed():
+@pytest.mark.parametrize("new_leader", [False, True])
+def test_a_channel_that_has_rejected_a_message_is_told_again_once_it_is_changed(new_leader):
     world = hourly()
     world.broken.add("ops")
     play(world, "sync", "x")
@@ -162,6 +174,8 @@ def test_a_channel_that_has_rejected_a_message_is_told_again_once_it_is_changed(
     play(world, "sync", "x")
     assert world.news() == []
     world.channel("ops", default=True, description="repaired")
+    if new_leader:
+        world.crash()
     world.run(2 * MINUTE)
     assert world.news() == ["sync fails"]
 
@@ -174,3 +188,37 @@ def test_urgent_jobs_go_to_the_pager_and_all_to_the_chat():
     world.fail_once("payroll", notify=URGENT)
     world.fail_once("muted", notify=replace(URGENT, to=()))
     assert (world.news("pager"), world.news("chat")) == (["payroll fails"], ["report fails", "payroll fails"])
+
+
+def test_many_failures_are_forwarded_once_and_all_are_counted():
+    world = OnCall()
+    quiet(world)
+    for channel in ("down", "out"):
+        world.channel(channel)
+        world.broken.add(channel)
+        for number in range(MAX_SUBJECTS + 5):
+            world.job(f"{channel}{number}", "1h", notify=Notify(to=(channel,)))
+    world.run(90 * MINUTE, 30 * SECOND)
+    (digest,) = [one for one in world.store.notifications.values() if one.channel == "ops"]
+    assert len(digest.subjects) + digest.more == len(world.store.jobs)
+
+
+def test_default_channels_that_reject_a_message_do_not_pass_it_back_and_forth():
+    world = hourly(notify=Notify(to=("ops",)))
+    world.channel("chat", default=True)
+    world.deliver = lambda: None
+    play(world, "sync", "x")
+    for _ in range(5):
+        for id in world.store.notifications:
+            world.board.outbox.deliveries.append(Delivery(id, world.now, "no such address", rejected=True))
+        world.run(MINUTE)
+    assert [one.channel for one in world.store.notifications.values()] == ["ops", "chat"]
+
+
+def test_a_new_default_channel_hears_what_could_not_be_delivered_before():
+    world = hourly(notify=Notify(to=("ops",)))
+    world.broken.add("ops")
+    play(world, "sync", "x")
+    world.channel("chat", default=True)
+    world.run(6 * MINUTE)
+    assert world.news("chat") == ["sync fails"]

@@ -16,7 +16,7 @@ from math import inf
 from types import SimpleNamespace
 
 import msgspec
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from dkronpy.catalog.silences import ActiveSilences
 from dkronpy.model.calendar import Blackout
@@ -262,18 +262,13 @@ class Week(Watched):
                 self.kill(key, by="anna")
 
     def _delete_channel(self):
-        def create():
-            self.store.channels[name] = channel
-            if self.board is not None:
-                self.board.set_channel(name, channel)
-
         name, until = self.draw.choice(("team", "pager")), self._while(2 * DAY)
         if name in self.store.channels and not self.log.channels[name].urgent_jobs:
             channel = self.store.channels.pop(name)
             if self.board is not None:
                 self.board.set_channel(name, None)
             self.log.channels[name].missing.append(self._span(until))
-            self._at(until, create)
+            self._at(until, partial(self.channel, name, **asdict(channel)))
 
     # ---- The nodes.
 
