@@ -249,6 +249,8 @@ def displaced(board: Board, state: JobState, job: Job, result: Execution, verb: 
         noun = "run" if result.attempt else "fire"
         which = f"{count} {noun}s in a row were" if count > 1 else f"a {noun} was"
         state = did_not_run(board, state, job, result, f"{which} {verb}: {why}")
+        if state.outage is not None and state.outage.count < count:  # a late run began it, between displaced ones
+            state = replace(state, outage=replace(state.outage, count=count))
     return replace(state, overlaps=count)
 
 

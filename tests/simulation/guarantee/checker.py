@@ -352,7 +352,9 @@ class Checker:
                 replaced = any(overlap(self.log.channels[one].missing, duty.time, inf) for one in others)
                 if own.urgent or (others - {"ops"} and not replaced):
                     ran = self.next_success(job, duty.began)  # by hand, or with an earlier run of that parent
-                    yield duty._replace(over=min(duty.over, ran)), source
+                    later = (one for one in self.events[job] if one.run / 1e9 > duty.time and not one.by_hand)
+                    failed = next((one.time for one in later if one.what == "failed"), inf)  # so it did not wait
+                    yield duty._replace(over=min(duty.over, ran, failed)), source
 
     # ---- What was told.
 
