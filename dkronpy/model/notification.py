@@ -325,6 +325,8 @@ class Notification(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Whether it was given up at once, because the receiver rejects it for good."""
     offered_to: tuple[str, ...] = ()
     """The default channels that were offered its bad news, because it could not be delivered."""
+    broken_again: tuple[str, ...] = ()
+    """The jobs that had failed again by the time their good news was sent."""
 
     @property
     def team(self) -> str:

@@ -10,7 +10,8 @@ import msgspec
 from msgspec.structs import replace
 
 from dkronpy.model.channel import Channel
-from dkronpy.model.notification import OWNER, Notification, Occasion, Problem, Subject
+from dkronpy.model.job import JobState
+from dkronpy.model.notification import OWNER, Notification, Occasion, Outage, Problem, Subject
 from dkronpy.model.told import Receiver
 from dkronpy.model.units import DAY, HOUR, MINUTE, SECOND
 from dkronpy.planning.oncall.recipients import defaults
@@ -260,6 +261,15 @@ class Outbox:
             if notification.attempts:
                 self._put(other, replace(notification, not_before=at))
 
+    def note_broken_again(self, id: str, states: Mapping[str, JobState]) -> None:
+        """Note which good news of a notification was out of date when it was sent just now."""
+        notification = self.notifications.get(id)
+        if notification is None or not notification.sent:
+            return
+        good = (one.name for one in notification.subjects if one.ended and one.name in states)
+        if names := tuple(name for name in good if _was_broken(states[name].outage, notification.ended)):
+            self._put(id, replace(notification, broken_again=names))
+
     # ---- what can't be delivered
 
     def _forward(self, failed: Notification, now: int) -> Notification:
@@ -295,6 +305,10 @@ class Outbox:
             if id in self.unwritten and not one.ended and one.team == failed.team:
                 self._put(id, replace(one, more=one.more + failed.more))
                 return
+
+
+def _was_broken(outage: Outage | None, time: int) -> bool:
+    return outage is not None and outage.problem is not Problem.UNUSUAL and not 0 < outage.ended <= time
 
 
 def _is_good_news(subject: Subject) -> bool:

@@ -27,7 +27,9 @@ def notify(board: Board, step: Step, now: int) -> None:
     """Record deliveries, go on with the round that is due, and write what has changed while the step has room."""
     agenda, outbox = board.agenda, board.outbox
     while outbox.deliveries:
-        outbox.record(outbox.deliveries.popleft(), now)
+        delivery = outbox.deliveries.popleft()
+        outbox.record(delivery, now)
+        outbox.note_broken_again(delivery.id, board.states)
     if outbox.forwarded:  # those channels must hear of the end, too
         agenda.add(outbox.forwarded, now)
         outbox.forwarded.clear()

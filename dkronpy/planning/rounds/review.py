@@ -79,15 +79,15 @@ class Review:
 
     def _overheard(self) -> Iterator[Heard]:
         """Yield what people know although no round has decided so. A default channel may have got the message of
-        another one. And good news that was sent during the next outage has said that the job is broken again."""
+        another one. And good news that was sent during the next outage may have said that the job is broken again: its
+        receiver is owed a recovery, but doesn't count as told of that outage."""
         outage = self.state.outage
-        broken = range(0) if outage is None else range(outage.due - self._agenda.after, outage.ended)
         for receiver, (notification, subject) in self._round.last_words.get(self._job.name, {}).items():
             made = notification.made
             if subject.instead_of and not subject.ended:
                 yield Heard(receiver, made, made, 0 if subject.flapping else subject.outage.due)
-            elif outage and subject.ended and notification.sent and notification.ended in broken:
-                yield Heard(receiver, made, made, outage.due)
+            elif outage and outage.ended and subject.name in notification.broken_again:
+                yield Heard(receiver, notification.ended, made, subject.outage.due)
 
     # ---- what holds
 

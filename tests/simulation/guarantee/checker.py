@@ -354,7 +354,10 @@ class Checker:
                     ran = self.next_success(job, duty.began)  # by hand, or with an earlier run of that parent
                     later = (one for one in self.events[job] if one.run / 1e9 > duty.time and not one.by_hand)
                     failed = next((one.time for one in later if one.what == "failed"), inf)  # so it did not wait
-                    yield duty._replace(over=min(duty.over, ran, failed)), source
+                    worked = max((time for time in self.successes[job] if time < duty.began), default=-inf)
+                    time = max(duty.time, worked + own.patience)  # the job's own success ends an outage
+                    may_flap = duty.may_flap or time < worked + 3 * HOUR
+                    yield duty._replace(time=time, over=min(duty.over, ran, failed), may_flap=may_flap), source
 
     # ---- What was told.
 
@@ -379,7 +382,8 @@ class Checker:
             case "closed":
                 return switched_off > 0
             case _:
-                ended = [one for one in past if one.what in ("worked", *BAD)]
+                # The clock stands still while a message is sent, so a failure of that instant may have come after it.
+                ended = [one for one in past if one.what == "worked" or (one.what in BAD and one.time < time)]
                 newest = max(ended, key=lambda one: one.run, default=None)
                 return newest is not None and (newest.what == "worked" or newest.time <= switched_off)
 
