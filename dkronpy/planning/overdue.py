@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from msgspec.structs import replace
+
 from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.job import Job, JobState, last_of
 from dkronpy.model.notification import Problem
@@ -44,6 +46,7 @@ def find_overdue(board: Board, step: Step, now: int) -> None:
                 continue
             node = "" if execution.reported or execution.node in board.spools else execution.node
             if _is_known(board, job.name, overdue[0], node, by_hand=run.by_hand):
+                _block_again(board, step, job, execution)
                 continue
             if not step.room(1):
                 return
@@ -76,14 +79,25 @@ def _is_known(board: Board, name: str, problem: Problem, node: str = "", *, by_h
     return outage.overdue or (job.notify.failures == 1 and name not in board.dependents)
 
 
+def _block_again(board: Board, step: Step, job: Job, execution: Execution) -> None:
+    """Note that another run has become overdue during the job's outage. That is news for dependents that have run since
+    the last one did."""
+    state = board.state(job.name)
+    if job.name not in board.dependents or state.outage is None or not step.room(1):
+        return
+    if _overdue(board, job, state, execution, state.outage.noticed) is None:
+        step.set_state(board.states, job.name, replace(state, outage=replace(state.outage, noticed=board.now)))
+        board.agenda.add((job.name,), board.now)
+
+
 def _open_runs(board: Board) -> Iterator[Run]:
-    """Yield the runs that have not ended. Those that wait are left out as soon as the job's outage covers that: there
-    may be thousands."""
+    """Yield the runs that have not ended. Thousands may wait, so those are left out as soon as the job's outage covers
+    that, unless they can block other jobs."""
     for name, groups in board.in_flight.items():
         yield from (board.runs[name, group] for group in groups)
     for name, groups in board.queue.by_job.items():
         for group in groups:
-            if _is_known(board, name, Problem.LATE):
+            if name not in board.dependents and _is_known(board, name, Problem.LATE):
                 break
             yield board.runs[name, group]
 
@@ -91,7 +105,7 @@ def _open_runs(board: Board) -> Iterator[Run]:
 def _overdue(board: Board, job: Job, state: JobState, execution: Execution, now: int) -> tuple[Problem, str] | None:
     """Return what is wrong with an execution that has not ended, if anything is."""
     if execution.state is State.RUNNING and execution.started is not None:
-        if not _is_too_long(board, job, state, execution.group, execution.started):
+        if not _is_too_long(board, job, state, execution.group, execution.started, now):
             return None
         took = now - execution.started
         usual = f"expected are at most {format_duration(job.expected)}"
@@ -108,19 +122,19 @@ def _overdue(board: Board, job: Job, state: JobState, execution: Execution, now:
     return Problem.LATE, f"it should have started {whole_seconds(late)} ago{why}"
 
 
-def _is_too_long(board: Board, job: Job, state: JobState, group: int, started: int) -> bool:
+def _is_too_long(board: Board, job: Job, state: JobState, group: int, started: int, now: int) -> bool:
     """Whether a run takes longer than it may."""
-    took = board.now - started
+    took = now - started
     if job.expected:
         return took > job.expected
     if job.external and took > DAY:
         return False  # it is lost then
     if state.longest and state.figures.observed >= KNOWN:
         return took > max(2 * state.longest, _SHORTEST)
-    return took > _UNKNOWN and _was_due_again(board, job, state, group, started)
+    return took > _UNKNOWN and _was_due_again(board, job, state, group, started, now)
 
 
-def _was_due_again(board: Board, job: Job, state: JobState, group: int, started: int) -> bool:
+def _was_due_again(board: Board, job: Job, state: JobState, group: int, started: int, now: int) -> bool:
     """Whether the job was due again since a run began. A service that is started only once never is."""
     if state.status_group > group:
         return True
@@ -129,4 +143,4 @@ def _was_due_again(board: Board, job: Job, state: JobState, group: int, started:
         return any(end is not None and end.finished > max(group, started) for end in ends)
     schedule = board.schedule(job)
     fire = None if schedule is None else board.exclusions.next_fire(job, schedule, max(group, started))
-    return fire is not None and fire <= board.now
+    return fire is not None and fire <= now
