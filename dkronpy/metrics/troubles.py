@@ -14,7 +14,7 @@ from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.silences import ActiveSilences
 from dkronpy.model.job import Job, JobState
 from dkronpy.model.member import Member
-from dkronpy.model.notification import Flapping, Outage, Problem, Urgency
+from dkronpy.model.notification import Flapping, Outage, Urgency
 from dkronpy.model.units import SECOND
 from dkronpy.planning.oncall.chains import is_urgent
 from dkronpy.planning.oncall.patterns import is_flap, with_outage
@@ -77,7 +77,7 @@ def _trouble(job: Job, state: JobState, now: int, *, urgent: bool) -> tuple[Outa
     """Return the outage that people would hear of, and the job's flapping. The planner only adds a new outage to the
     flapping when its message is due, which would make each of them look like news until then."""
     outage, flapping = state.outage, state.flapping
-    if outage is None or outage.ended or outage.problem is Problem.UNUSUAL or not is_ripe(job, outage, now):
+    if outage is None or not outage.is_broken() or not is_ripe(job, outage, now):
         return None, flapping
     flapping = with_outage(flapping, outage, now)
     return None if not urgent and is_flap(flapping, outage, now) else outage, flapping

@@ -191,6 +191,11 @@ class Outage(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         """Whether it concerns a job."""
         return self.problem not in (Problem.FAULT, Problem.TEST)
 
+    def is_broken(self, at: int | None = None) -> bool:
+        """Whether the job doesn't work, or still did not at an earlier time. A job with an unusual run works."""
+        lasts = not self.ended or (at is not None and at < self.ended)
+        return lasts and self.problem is not Problem.UNUSUAL
+
 
 class Flapping(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """Outages of a job that follow each other closely. Times in ns."""

@@ -44,7 +44,7 @@ def current(subject: Subject, mirror: Mirror, members: Iterable[Member], silence
         if not subject.ended:
             subject = _current_job(subject, newest, state.value)
         elif subject.occasion is not Occasion.CLOSED:
-            relapsed = not newest.ended and newest.problem is not Problem.UNUSUAL
+            relapsed = newest.is_broken()
     elif state is not None and subject.trend is None and not subject.ended:
         subject = _forgotten(subject, state.value)
     taker = silences.taker(subject.name)

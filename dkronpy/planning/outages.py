@@ -54,6 +54,8 @@ def failing(
     if is_silent(board, job):
         return state
     agenda, old, now = board.agenda, state.outage, board.now
+    if not covers(old, Problem.MISSED):
+        count += state.overlaps  # the runs that were displaced just before the outage belong to it
     where = (*where[:_NAMED], "") if len(where) > _NAMED else tuple(where or filter(None, [node]))
     new = Outage(problem, since, agenda.due(now), group, group, count, node, detail)
     new = replace(new, noticed=now, where=where, cause=cause, by_hand=by_hand, overdue=problem in SLOW)
@@ -110,8 +112,13 @@ def _is_resumed(board: Board, name: str, state: JobState, ended: Outage) -> bool
     counts, unless there were enough and that has yet to be told."""
     job = board.known_job(name)
     if job is not None and job.notify.after:
-        return ended.due > board.agenda.notified and is_ripe(job, ended, board.now) and not state.flaps
+        return is_untold(board, job, ended) and not state.flaps
     return board.agenda.is_pending(ended) and not state.flaps and not board.outbox.may_have_told(name, ended.ended)
+
+
+def is_untold(board: Board, job: Job, outage: Outage | None) -> bool:
+    """Whether the outage is worth a message, and the round that sends it is still to come."""
+    return outage is not None and outage.due > board.agenda.notified and is_ripe(job, outage, board.now)
 
 
 def _is_ripe(board: Board, name: str, outage: Outage) -> bool:
@@ -187,17 +194,11 @@ def run_failed(board: Board, state: JobState, job: Job, run: Run, *, killed_by: 
         Problem.FAILED,
         run.group,
         since=run.ended,
-        count=1 + _uncounted(state),
         node=away[0] if away and len(away) == len(bad) else "",
         where=[execution.node for execution in bad],
         cause=cause,
         by_hand=run.by_hand,
     )
-
-
-def _uncounted(state: JobState) -> int:
-    """Return how many runs were displaced just before an outage that begins now."""
-    return 0 if covers(state.outage, Problem.MISSED) else state.overlaps
 
 
 def outdated(board: Board, job: str, before: JobState, after: JobState) -> JobState:
@@ -220,7 +221,7 @@ def did_not_run(board: Board, state: JobState, job: Job, result: Execution, deta
         since=result.group if result.trigger is Trigger.BACKFILL else result.fire,
         node=away_node(board, state, job) if lacks_node else "",
         detail=detail,
-        count=result.count + _uncounted(state),
+        count=result.count,
         by_hand=result.trigger in BY_HAND,
     )
 
@@ -249,8 +250,6 @@ def displaced(board: Board, state: JobState, job: Job, result: Execution, verb: 
         noun = "run" if result.attempt else "fire"
         which = f"{count} {noun}s in a row were" if count > 1 else f"a {noun} was"
         state = did_not_run(board, state, job, result, f"{which} {verb}: {why}")
-        if state.outage is not None and state.outage.count < count:  # a late run began it, between displaced ones
-            state = replace(state, outage=replace(state.outage, count=count))
     return replace(state, overlaps=count)
 
 

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from dkronpy.model.channel import Channel
 from dkronpy.model.job import JobState
-from dkronpy.model.notification import OWNER, Notification, Occasion, Outage, Problem, Subject
+from dkronpy.model.notification import OWNER, Notification, Occasion, Problem, Subject
 from dkronpy.model.told import Receiver
 from dkronpy.model.units import DAY, HOUR, MINUTE, SECOND
 from dkronpy.planning.oncall.recipients import defaults
@@ -266,8 +266,8 @@ class Outbox:
         notification = self.notifications.get(id)
         if notification is None or not notification.sent:
             return
-        good = (one.name for one in notification.subjects if one.ended and one.name in states)
-        if names := tuple(name for name in good if _was_broken(states[name].outage, notification.ended)):
+        good = {one.name: states[one.name].outage for one in notification.subjects if one.ended and one.name in states}
+        if names := tuple(name for name, outage in good.items() if outage and outage.is_broken(notification.ended)):
             self._put(id, replace(notification, broken_again=names))
 
     # ---- what can't be delivered
@@ -305,10 +305,6 @@ class Outbox:
             if id in self.unwritten and not one.ended and one.team == failed.team:
                 self._put(id, replace(one, more=one.more + failed.more))
                 return
-
-
-def _was_broken(outage: Outage | None, time: int) -> bool:
-    return outage is not None and outage.problem is not Problem.UNUSUAL and not 0 < outage.ended <= time
 
 
 def _is_good_news(subject: Subject) -> bool:

@@ -14,7 +14,7 @@ from dkronpy.planning.board import Board
 from dkronpy.planning.oncall.chains import broken_above, stoppage
 from dkronpy.planning.oncall.recipients import receiver_of, recipients
 from dkronpy.planning.oncall.timing import is_ripe
-from dkronpy.planning.outages import covers, following
+from dkronpy.planning.outages import covers, following, is_untold
 
 _WORDS: Final = {
     Problem.FAILED: "has failed",
@@ -49,7 +49,7 @@ def with_blockage(board: Board, job: Job, due: int) -> JobState:
     if not blockages:
         return state
     new = max(blockages, key=lambda one: (is_ripe(job, one, board.now), not one.by_hand, one.count))
-    if old is None and _is_untold(board, job, state.outage) and not is_ripe(job, new, board.now):
+    if old is None and is_untold(board, job, state.outage) and not is_ripe(job, new, board.now):
         board.agenda.add((job.name,), board.now)  # this round tells of the outage before, which would be lost
         return state
     if old is None:
@@ -59,10 +59,6 @@ def with_blockage(board: Board, job: Job, due: int) -> JobState:
         if old.blocked_by and (new.by_hand or not old.by_hand):  # otherwise it is news
             new = replace(new, due=old.due, by_hand=old.by_hand, relapse=old.relapse, continues=old.continues)
     return replace(state, outage=new, told=state.told or Told())
-
-
-def _is_untold(board: Board, job: Job, outage: Outage | None) -> bool:
-    return outage is not None and outage.due > board.agenda.notified and is_ripe(job, outage, board.now)
 
 
 def _blockage(name: str, cause: Outage, state: JobState, due: int) -> Outage:
