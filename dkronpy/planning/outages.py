@@ -162,7 +162,18 @@ def recovered(board: Board, state: JobState, job: str, *, by_hand: bool = False)
     # If nobody knows of the outage yet, the message about it also says that it has ended.
     news = old.due <= agenda.notified and old.problem is not Problem.UNUSUAL
     outage = replace(old, ended=now, recovery_due=agenda.due(now) if news else 0, by_hand=old.by_hand or by_hand)
+    if news and _has_ripened_unheard(board, job, state, outage):
+        outage = replace(outage, due=agenda.due(now), recovery_due=0, continues=old.continues or old.due)
     return replace(state, outage=outage)
+
+
+def _has_ripened_unheard(board: Board, name: str, state: JobState, outage: Outage) -> bool:
+    """Whether the outage has lasted as long as the job's `after` asks for, but nobody has heard of it. The round for
+    that moment comes late if the leader changes."""
+    job = board.known_job(name)
+    if job is None or not job.notify.patience or state.told is None or not is_ripe(job, outage, board.now):
+        return False
+    return all(heard.about != outage.due for heard in state.told.at(board.agenda.notified).heard)
 
 
 def timed(board: Board, state: JobState, job: str, result: Execution | RunMark) -> JobState:
