@@ -13,6 +13,7 @@ import statistics
 import time
 from typing import Any, Final
 
+from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.leader.commit import operations_of
 from dkronpy.model.execution import Execution
@@ -66,7 +67,7 @@ def board(found: list[Job], nodes: int) -> Board:
 
 def tick(held: Board, due: int) -> tuple[float, float]:
     """Return the milliseconds to decide all due fires, and to make their records for the store."""
-    keys, now = Keys("dkron"), START + 60 * SECOND
+    keys, now = Keys("dkron", FEATURE_KINDS), START + 60 * SECOND
     planning = recording = 0.0
     decided = 0
     while True:

@@ -10,6 +10,7 @@ from typing import Final
 import msgspec
 from aiohttp import web
 
+from dkronpy.catalog.migration_kinds import MOVES
 from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.leader.commit import Resources
 from dkronpy.leader.questions import OpenQuestions
@@ -82,7 +83,7 @@ class Mover:
         if they are."""
         if self._mirror.dormant:
             return "this cluster stands by, and asks no old scheduler"
-        if not self._mirror.moves:
+        if not self._mirror.table(MOVES):
             return ""
         name = self._leader()
         leader = next((member for member in self._members() if member.name == name), None)

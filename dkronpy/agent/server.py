@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from dkronpy.agent import drill, moving
 from dkronpy.agent.activity_log import ActivityLog
 from dkronpy.agent.candidacy import Candidacy
+from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.agent.startup import StartError
 from dkronpy.agent.status import Faults, log_cluster
 from dkronpy.agent.stores import make_history, make_store, store_key, unopened
@@ -26,8 +27,10 @@ from dkronpy.api import app as api
 from dkronpy.api.channels import channel_faults
 from dkronpy.api.context import Cluster, Services
 from dkronpy.api.job_json import JobJson
+from dkronpy.catalog.alert_kinds import CHANNELS
 from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.keys import Keys
+from dkronpy.catalog.migration_kinds import TAKEOVER
 from dkronpy.catalog.mirror import Change, Mirror, Versioned
 from dkronpy.catalog.secrets import Sealing
 from dkronpy.config import Backend, JobDirRemove, Settings
@@ -94,7 +97,7 @@ class Server:
         self._announce = announce
         self._node_faults: Callable[[], Faults] = dict
         at_start = settings()
-        self._keys = Keys(at_start.keyspace)
+        self._keys = Keys(at_start.keyspace, FEATURE_KINDS)
         embedded = at_start.backend is Backend.EMBEDDED
         self._other_keys = OtherKeys(lambda: gossip.with_other_key)
         here = Situation(at_start, members, rpc_keys, self._cluster_time, self._other_keys) if embedded else None
@@ -150,9 +153,11 @@ class Server:
         gatherer = Gatherer(
             self.mirror, self._history, members=members, edits=catalog.jobs.edits, take_path=catalog.silences.take_path
         )
-        self._messenger = Messenger(settings, gatherer, self.mirror.channels, catalog.channels.opened, time.time_ns)
+        self._messenger = Messenger(
+            settings, gatherer, self.mirror.table(CHANNELS), catalog.channels.opened, time.time_ns
+        )
         self._successor = Successor(at_start, catalog, self._history, everybody)
-        self.mirror.subscribe(self._yield_to_takeover, self._keys.takeover)
+        self.mirror.subscribe(self._yield_to_takeover, TAKEOVER)
         self.job_directory: JobWatcher | None = None
         if at_start.job_dir is not None:
             delete = at_start.job_dir_remove is JobDirRemove.DELETE

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from dkronpy.agent.startup import StartError
 from dkronpy.api.restore import JobBackup
 from dkronpy.catalog.catalog import Catalog
+from dkronpy.catalog.migration_kinds import TAKEOVER
 from dkronpy.catalog.writing import JobError, first_names
 from dkronpy.config import Settings, TakeOver
 from dkronpy.history.contract import History, HistoryError
@@ -73,7 +74,7 @@ class Successor:
 
     @property
     def _state(self) -> Takeover:
-        stored = self._mirror.get(self._mirror.keys.takeover, None)
+        stored = self._mirror.get(TAKEOVER, None)
         return Takeover() if stored is None else stored.value
 
     def hindrance(self) -> str | None:

@@ -17,6 +17,7 @@ from dkronpy.api.job_json import unhurried
 from dkronpy.api.nodes import plugin_shape
 from dkronpy.api.requests import json_object, name_in_path, present
 from dkronpy.api.shapes import time_or_null
+from dkronpy.catalog.alert_kinds import CHANNELS
 from dkronpy.catalog.channels import Channels
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.config import Settings
@@ -47,7 +48,7 @@ def channel_faults(mirror: Mirror, channels: Channels, settings: Settings) -> li
     """Return a message for each channel to which this server can't send, or no other one."""
     return channels.unshared() + [
         f"channel {name} can't send: {fault}"
-        for name, stored in sorted(mirror.channels.items())
+        for name, stored in sorted(mirror.table(CHANNELS).items())
         if (fault := channel_fault(name, stored.value, channels, settings))
     ]
 
@@ -59,13 +60,13 @@ async def _unused(channels: Mapping[str, Channel], mirror: Mirror, settings: Set
     """Return why nothing is reported to a channel, and the fix, for those of the channels to which that applies."""
     alarmed = set(cluster_recipients(channels, urgent=True))
     left = {name: channel for name, channel in channels.items() if name not in alarmed}
-    for_owners = lender(mirror.channels, settings)
+    for_owners = lender(mirror.table(CHANNELS), settings)
 
     def use(names: Sequence[str]) -> None:
         for name in names:
             left.pop(for_owners if name == OWNER else name, None)
 
-    for stored in mirror.channels.values():
+    for stored in mirror.table(CHANNELS).values():
         if (escalation := stored.value.channel.escalate) is not None:
             use(escalation.to)
     ruled = {name: channel.rules for name, channel in left.items() if channel.rules}
@@ -125,7 +126,7 @@ class ChannelRoutes:
     @needs(Need.SIGN_IN)
     async def all(self, request: web.Request) -> web.Response:
         sees = self._context.surroundings(request).sees_channel
-        records = {name: stored.value for name, stored in sorted(self._mirror.channels.items()) if sees(name)}
+        records = {name: stored.value for name, stored in sorted(self._mirror.table(CHANNELS).items()) if sees(name)}
         return answer(request, await self._shapes(request, records))
 
     @needs(Need.SIGN_IN)
@@ -168,7 +169,7 @@ class ChannelRoutes:
 
     def _held(self, request: web.Request) -> tuple[str, ChannelRecord]:
         name = request.match_info["channel"]
-        stored = self._mirror.channels.get(name)
+        stored = self._mirror.table(CHANNELS).get(name)
         if stored is None or not self._context.surroundings(request).sees_channel(name):
             raise answers.Problem(404, f"there is no channel {name[:80]!r}")
         return name, stored.value

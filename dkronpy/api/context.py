@@ -14,6 +14,7 @@ from dkronpy.api.execution_reader import ExecutionReader
 from dkronpy.api.job_json import JobJson
 from dkronpy.api.streams import Streams
 from dkronpy.api.surroundings import Surroundings
+from dkronpy.catalog.alert_kinds import CHANNELS
 from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.provisions import Provisions
@@ -169,8 +170,8 @@ class Context:
     def provisions(self) -> Provisions:
         """What the cluster has for its jobs now."""
         mirror, settings = self.services.mirror, self.services.settings()
-        mail = bool(settings.mail_host or lender(mirror.channels, settings))
-        return Provisions(self.calendars, mirror.channels, mirror.secrets, mail)
+        mail = bool(settings.mail_host or lender(mirror.table(CHANNELS), settings))
+        return Provisions(self.calendars, mirror.table(CHANNELS), mirror.secrets, mail)
 
     def jobs(self, request: web.Request) -> list[Versioned[Job]]:
         """Return the jobs that the request's caller may see, sorted by name."""

@@ -14,6 +14,7 @@ from dkronpy.api.context import Context
 from dkronpy.api.explain_records import by_run, due_time
 from dkronpy.api.explain_told import Hearing, Inquiry, Records, Streak, Trouble, subjects_of
 from dkronpy.api.shapes import Timestamp
+from dkronpy.catalog.alert_kinds import CHANNELS, NOTIFICATIONS, SILENCES
 from dkronpy.catalog.chains import blockers
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.silences import audited_silences
@@ -62,7 +63,7 @@ class Troubles:
         self._mirror = mirror = context.services.mirror
         self._state = state_of(mirror, job.name)
         self._notified = 0 if mirror.cursor is None else mirror.cursor.value.notified
-        self._notifications = [mirror.notifications[id].value for id in sorted(mirror.notifications)]
+        self._notifications = [mirror.table(NOTIFICATIONS)[id].value for id in sorted(mirror.table(NOTIFICATIONS))]
         told = (subject.outage for one in self._notifications for subject in subjects_of(job.name, one))
         self._outages = [*told, *filter(None, [self._state.outage])]
         """Oldest first. The same outage may be there several times."""
@@ -110,7 +111,7 @@ class Troubles:
             name=self._job.name,
             job=job,
             now=now,
-            channels={name: stored.value for name, stored in self._mirror.channels.items()},
+            channels={name: stored.value for name, stored in self._mirror.table(CHANNELS).items()},
             notifications=self._notifications,
             silences=await self._silences(streak.worked, decided),
             streak=streak,
@@ -152,7 +153,7 @@ class Troubles:
         acts = [act for side in sides for _, act in await newest_acts(self._context, side, _MOST)]
         audited = audited_silences(reversed(acts)).items()
         silences = {id: one for id, one in audited if not one.until_success or one.since > worked}
-        silences |= {id: stored.value for id, stored in self._mirror.silences.items()}
+        silences |= {id: stored.value for id, stored in self._mirror.table(SILENCES).items()}
         seen = self._context.surroundings_of(self._visibility).sees_silence
         made = (one for one in silences.values() if one.since <= time and one.job in ("", self._job.name))
         return [one if seen(one) else replace(one, by="", reason="") for one in made]

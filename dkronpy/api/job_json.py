@@ -10,6 +10,7 @@ from typing import Final, TypeVar
 from dkronpy.api.access import Visibility
 from dkronpy.api.answers import encode
 from dkronpy.api.shapes import job_shape
+from dkronpy.catalog.alert_kinds import SILENCES
 from dkronpy.catalog.chains import blockers, jobs_below
 from dkronpy.catalog.job_names import open_runs, state_of
 from dkronpy.catalog.mirror import Change, Mirror, Versioned
@@ -63,7 +64,7 @@ class JobJson:
         """Return the silences that apply now. If these are others than before, drop the JSON of all jobs."""
         silences = self._silences
         if silences is None or (silences.until is not None and silences.until <= self._now()):
-            silences = self._silences = ActiveSilences(self._mirror.silences, self._now())
+            silences = self._silences = ActiveSilences(self._mirror.table(SILENCES), self._now())
             self._lists.clear()
             self.version += 1
             for view in self._views.values():

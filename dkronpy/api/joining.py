@@ -14,6 +14,7 @@ from dkronpy.api.answers import Problem, answer, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.join_command import NoPlace, join_command
 from dkronpy.api.requests import json_object, switch
+from dkronpy.catalog.alert_kinds import GROWTH
 from dkronpy.catalog.writing import JobNotFound
 from dkronpy.model.access import Need
 from dkronpy.model.activity import Action, ObjectKind
@@ -130,7 +131,7 @@ class JoiningRoutes:
         jobs = (job.value for job in self._context.job_json.jobs())
         if is_alone(self._nodes()):
             return [*filter(is_untagged, jobs)]
-        growth = self._mirror.get(self._mirror.keys.growth, None)
+        growth = self._mirror.get(GROWTH, None)
         return (Growth() if growth is None else growth.value).undecided(jobs)
 
     async def _run_once(self, named: Sequence[str], who: str) -> UntaggedChoiceShape:

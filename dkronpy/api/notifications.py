@@ -13,6 +13,7 @@ from dkronpy.api.answers import answer
 from dkronpy.api.context import Context
 from dkronpy.api.requests import integer, time
 from dkronpy.api.shapes import Int64, Timestamp, one_of, time_or_null
+from dkronpy.catalog.alert_kinds import NOTIFICATIONS
 from dkronpy.catalog.job_names import job_name
 from dkronpy.model.access import Need
 from dkronpy.model.notification import (
@@ -114,7 +115,7 @@ class NotificationRoutes:
         since, until = time(request, "since", None) or 0, time(request, "until", None)
         visibility = self._context.visibility(request)
         shapes: list[NotificationShape] = []
-        for id, stored in sorted(self._mirror.notifications.items(), reverse=True):
+        for id, stored in sorted(self._mirror.table(NOTIFICATIONS).items(), reverse=True):
             if len(shapes) == limit:
                 break
             notification = seen_part(stored.value, visibility)

@@ -14,6 +14,7 @@ from dkronpy.api.context import Context
 from dkronpy.api.job_json import NEVER, unhurried
 from dkronpy.api.shapes import JobProblem, Timestamp
 from dkronpy.api.silences import SilenceShape, silence_shape
+from dkronpy.catalog.alert_kinds import SILENCES
 from dkronpy.catalog.chains import blockers, jobs_below
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.mirror import Change
@@ -88,7 +89,7 @@ class Outages:
     ) -> tuple[int, list[OutageShape]]:
         """Return how many of the outages that somebody may see began up to `until` (ns), and the first of them."""
         blocked, silences, jobs = await self._blocked_jobs(), self._context.job_json.silences(), visibility.jobs
-        now, stored_silences = self._context.services.now(), dict(self._mirror.silences)
+        now, stored_silences = self._context.services.now(), dict(self._mirror.table(SILENCES))
         broken: list[_Broken] = []
         async for name in unhurried(list(visibility.outages)):
             state = state_of(self._mirror, name)

@@ -24,6 +24,7 @@ from dkronpy.api.overview import RunInShortShape, run_shape
 from dkronpy.api.period_counts import RESULTS, BucketsShape, Period, PeriodCounter
 from dkronpy.api.requests import switch, time
 from dkronpy.api.shapes import Timestamp, time_or_null
+from dkronpy.catalog.alert_kinds import SILENCES
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.mirror import Change
 from dkronpy.history.contract import Query
@@ -276,7 +277,7 @@ class PeriodRoutes:
         """The latest answers, and until when (loop time) they are good. All who see everything share one, under
         None."""
         mirror = context.services.mirror
-        mirror.subscribe(self._changed, mirror.keys.silence)
+        mirror.subscribe(self._changed, SILENCES)
 
     def _changed(self, _: Sequence[Change]) -> None:
         """Let people see at once what they have silenced or taken."""

@@ -18,6 +18,7 @@ from dkronpy.api.context import Context
 from dkronpy.api.definitions import name_in
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import one_of
+from dkronpy.catalog.alert_kinds import CHANNELS
 from dkronpy.catalog.job_names import find_job
 from dkronpy.catalog.secrets import Unusable
 from dkronpy.model.access import Need
@@ -129,7 +130,7 @@ class RecipientRoutes:
         a default channel, that receives all jobs of a level, or that hears of the stored job."""
         visibility = self._context.visibility(request)
         surroundings = self._context.surroundings_of(visibility)
-        records = dict(sorted((name, stored.value) for name, stored in self._services.mirror.channels.items()))
+        records = dict(sorted((name, stored.value) for name, stored in self._services.mirror.table(CHANNELS).items()))
         channels = {name: surroundings.seen_channel(record.channel) for name, record in records.items()}
         if draft is not None:
             stored = visibility.jobs.get(draft.name)
@@ -165,7 +166,7 @@ class RecipientRoutes:
         services = self._services
         try:
             owner_channel(
-                job.owner_email, services.mirror.channels, services.catalog.channels.opened, services.settings()
+                job.owner_email, services.mirror.table(CHANNELS), services.catalog.channels.opened, services.settings()
             )
         except (NotSent, Unusable) as error:
             return str(error)

@@ -13,6 +13,7 @@ from dkronpy.api.answers import Problem, answer
 from dkronpy.api.context import Context
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import Timestamp
+from dkronpy.catalog.dashboard_kinds import VIEWS
 from dkronpy.model.access import Need
 from dkronpy.model.document import Document
 from dkronpy.model.fields import validated
@@ -49,7 +50,7 @@ class SavedViewRoutes:
     async def all(self, request: web.Request) -> web.Response:
         """Return the views by name, except those of jobs that the caller may not see."""
         sees = self._context.visibility(request).sees
-        views = ((name, self._mirror.views[name].value) for name in sorted(self._mirror.views))
+        views = ((name, self._mirror.table(VIEWS)[name].value) for name in sorted(self._mirror.table(VIEWS)))
         return answer(request, [_shape(name, view) for name, view in views if all(map(sees, view.jobs))])
 
     @needs(Need.EDIT_ALL)
@@ -62,7 +63,7 @@ class SavedViewRoutes:
     @needs(Need.EDIT_ALL)
     async def delete(self, request: web.Request) -> web.Response:
         name = request.match_info["view"]
-        old = await self._views.delete(name, by=by(request)) if name in self._mirror.views else None
+        old = await self._views.delete(name, by=by(request)) if name in self._mirror.table(VIEWS) else None
         if old is None:
             raise Problem(404, f"there is no saved view {name[:200]!r}: GET /v1/views lists them")
         return answer(request, _shape(name, old))

@@ -14,6 +14,7 @@ from dkronpy.api.idempotency import gone, once
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import Timestamp, time_or_null
 from dkronpy.api.surroundings import Surroundings
+from dkronpy.catalog.alert_kinds import SILENCES
 from dkronpy.catalog.job_names import job_name
 from dkronpy.model.access import Need
 from dkronpy.model.fields import SpecError, validated
@@ -134,7 +135,7 @@ class SilenceRoutes:
     @needs(Need.RUN)
     async def delete(self, request: web.Request) -> web.Response:
         id = request.match_info["silence"]
-        stored = self._mirror.silences.get(id)
+        stored = self._mirror.table(SILENCES).get(id)
         if stored is None or not self._context.surroundings(request).sees_silence(stored.value):
             raise Problem(404, f"there is no silence {id[:40]!r}: it may have ended")
         check_silence(request, self._mirror, stored.value.jobs or "*")
@@ -157,7 +158,7 @@ class SilenceRoutes:
         raise Problem(404, f"nobody has taken a failure of job {name!r}")
 
     def _created_again(self, request: web.Request, deed: Deed) -> web.Response:
-        stored = self._mirror.silences.get(deed.id)
+        stored = self._mirror.table(SILENCES).get(deed.id)
         if stored is None or not self._context.surroundings(request).sees_silence(stored.value):
             raise gone(f"silence {deed.id}")
         return self._answer(request, deed.id, stored.value, status=201)

@@ -11,6 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.api.access import Visibility
+from dkronpy.catalog.alert_kinds import CHANNELS
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.model.access import Need, Refusal, refusals
@@ -44,7 +45,7 @@ class Surroundings:
         access = self._visibility.access
         if access.allows_all(Need.EDIT_ALL):
             return ()
-        channels = {name: stored.value.channel for name, stored in self._mirror.channels.items()}
+        channels = {name: stored.value.channel for name, stored in self._mirror.table(CHANNELS).items()}
         return refusals(access, old, new) or self._teams.refusals(access, old, new, channels)
 
     # ---- channels
@@ -106,7 +107,7 @@ class Surroundings:
     @cached_property
     def _hidden(self) -> set[str]:
         nodes = {member.name for member in self._members()} - {member.name for member in self.members}
-        return nodes | {name for name in self._mirror.channels if not self.sees_channel(name)}
+        return nodes | {name for name in self._mirror.table(CHANNELS) if not self.sees_channel(name)}
 
     def sees_silence(self, silence: Silence) -> bool:
         """Whether each condition of a silence can concern the caller."""
@@ -131,7 +132,7 @@ class Surroundings:
 
     @cached_property
     def _channels(self) -> list[str]:
-        return [OWNER, *filter(self.sees_channel, self._mirror.channels)]
+        return [OWNER, *filter(self.sees_channel, self._mirror.table(CHANNELS))]
 
     @cached_property
     def _hosts(self) -> set[str]:

@@ -11,8 +11,10 @@ from typing import Any, Final
 import msgspec
 
 from dkronpy.backup.file import BackupError, Counted, Piece, Run, Value, read
+from dkronpy.catalog.alert_kinds import CHANNELS
 from dkronpy.catalog.channels import Channels
-from dkronpy.catalog.keys import Keys, RecordKind, encode
+from dkronpy.catalog.keys import Keys, encode
+from dkronpy.catalog.kinds import RecordKind
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.catalog.provisions import Provisions
 from dkronpy.catalog.secrets import JobSecrets, Sealing
@@ -86,7 +88,10 @@ async def restore(
 async def unreadable(store: Store, keys: Keys, sealing: Sealing) -> list[str]:
     """Return the channels and secrets in the store that no key of `sealing` opens: `channel ops`, `secret db`."""
     names: list[str] = []
-    for what, kind, owner in (("channel", keys.channel, Channels.owner), ("secret", keys.secret, JobSecrets.owner)):
+    for what, kind, owner in (
+        ("channel", keys.of(CHANNELS), Channels.owner),
+        ("secret", keys.secret, JobSecrets.owner),
+    ):
         for name, record in (await _records(store, keys, kind)).items():
             if (sealed := record.value.sealed) and not sealing.is_readable(owner.format(name), sealed):
                 names.append(f"{what} {name}")
@@ -99,7 +104,7 @@ async def lacks(store: Store, keys: Keys, settings: Settings) -> list[str]:
     for name, job in (await _records(store, keys, keys.job)).items():
         for reference in references(job.value):
             users.setdefault(reference, []).append(name)
-    calendars, channels = await _records(store, keys, keys.calendar), await _records(store, keys, keys.channel)
+    calendars, channels = await _records(store, keys, keys.calendar), await _records(store, keys, keys.of(CHANNELS))
     return Provisions(
         calendars={name for name, record in calendars.items() if record.value.calendar is not None},
         channels=channels,

@@ -11,7 +11,8 @@ from typing import Final, Generic, TypeVar
 
 from msgspec.structs import replace
 
-from dkronpy.catalog.keys import RecordKind, encode
+from dkronpy.catalog.keys import encode
+from dkronpy.catalog.kinds import RecordKind
 from dkronpy.catalog.mirror import Change, Mirror
 from dkronpy.catalog.writing import HasDependents, JobError, NamedRecords, NameTaken, Writer, first_names, guard
 from dkronpy.model.access import BUILT_IN, Role

@@ -7,7 +7,8 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from dkronpy.catalog.keys import RecordKind
+from dkronpy.catalog.alert_kinds import CHANNELS
+from dkronpy.catalog.kinds import RecordKind
 from dkronpy.catalog.secrets import NOT_SEALED, OLD_KEY, NoKey, SealedRecords, Unusable
 from dkronpy.catalog.writing import HasDependents, first_names
 from dkronpy.model.access import fits
@@ -50,7 +51,7 @@ class Channels(SealedRecords[ChannelRecord]):
 
     @property
     def _kind(self) -> RecordKind[str, ChannelRecord]:
-        return self._keys.channel
+        return CHANNELS
 
     def _values(self, name: str, record: ChannelRecord) -> FieldValues:
         values = dict(by_path(record.channel.document()))
@@ -154,7 +155,7 @@ class Channels(SealedRecords[ChannelRecord]):
         for index, other in enumerate(_next_channels(channel)):
             if other == name:
                 yield f"escalate.to.{index}", "is this channel, which has been told already: name another one"
-            elif other != OWNER and other not in self._mirror.channels:
+            elif other != OWNER and other not in self._mirror.table(CHANNELS):
                 yield f"escalate.to.{index}", no_channel(other)
 
     def _team_errors(self, name: str, channel: Channel, old: ChannelRecord | None) -> Iterator[tuple[str, str]]:
@@ -176,7 +177,7 @@ class Channels(SealedRecords[ChannelRecord]):
                     "notify.to" if any(name in (job.notify.to or ()) for job in jobs.values()) else "notify.escalate.to"
                 )
                 raise HasDependents(field, f"jobs name channel {name!r}: {first_names(sorted(jobs))}")
-            channels = self._mirror.channels.items()
+            channels = self._mirror.table(CHANNELS).items()
             if users := sorted(user for user, stored in channels if name in _next_channels(stored.value.channel)):
                 raise HasDependents("escalate.to", f"channels escalate to channel {name!r}: {first_names(users)}")
 

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import encode
+from dkronpy.catalog.migration_kinds import COMPARISONS, MOVES
 from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.moves import move_of, moving_jobs
 from dkronpy.catalog.writing import Writer, guard
@@ -104,11 +105,11 @@ class Comparisons(Writer):
             move, old = move_of(self._mirror, name), self._current(name)
             if move is None or (job := self._mirror.jobs[name].value).parents:
                 continue
-            key = self._keys.comparison(name)
+            key = self._keys.of(COMPARISONS)(name)
             guards = [guard(key, self._known.get(name))]
             if old is None:  # the move must not have ended, or the record would stay for ever
-                guards.append(guard(self._keys.move(name), self._mirror.moves[name]))
-            record = ComparisonRecord(move.since) if old is None else self._keys.comparison.decode(encode(old))
+                guards.append(guard(self._keys.of(MOVES)(name), self._mirror.table(MOVES)[name]))
+            record = ComparisonRecord(move.since) if old is None else COMPARISONS.decode(encode(old))
             for seen in _in_turns(observations):
                 await self._fold(record, job, move, [s for s in seen if admit(record, s, self._now(), copied=copied)])
             if copied or is_news(old, record):
@@ -135,11 +136,11 @@ class Comparisons(Writer):
         name = self._keys.split(entry.key)[1]
         known = self._known.get(name)
         if known is None or known.revision != entry.revision:
-            known = Versioned(self._keys.comparison.decode(entry.value), entry.revision)
+            known = Versioned(COMPARISONS.decode(entry.value), entry.revision)
         return name, known
 
     async def _read(self, names: Sequence[str]) -> None:
-        entries = await self._store.get_all([self._keys.comparison(name) for name in names])
+        entries = await self._store.get_all([self._keys.of(COMPARISONS)(name) for name in names])
         for name, entry in zip(names, entries, strict=True):
             if entry is None:
                 self._known.pop(name, None)
@@ -149,7 +150,7 @@ class Comparisons(Writer):
     async def _list(self) -> list[Entry]:
         entries: list[Entry] = []
         while True:
-            page = await self._store.list(self._keys.comparison(""), after=entries[-1].key if entries else "")
+            page = await self._store.list(self._keys.of(COMPARISONS)(""), after=entries[-1].key if entries else "")
             entries += page.entries
             if not page.more:
                 return entries

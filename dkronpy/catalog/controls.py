@@ -8,7 +8,11 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.catalog.keys import RecordKind, encode
+from dkronpy.catalog.alert_kinds import ALARMS, GROWTH
+from dkronpy.catalog.dsari_kinds import SOURCES
+from dkronpy.catalog.keys import encode
+from dkronpy.catalog.kinds import RecordKind
+from dkronpy.catalog.migration_kinds import TAKEOVER
 from dkronpy.catalog.writing import MOST_NAMED, HasDependents, NamedRecords, Owned, Writer, is_owned
 from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.calendar import Calendar, CalendarRecord, CalendarRevision
@@ -82,7 +86,7 @@ class Controls(Writer):
 
     async def change_takeover(self, change: Callable[[Takeover], Takeover]) -> None:
         """Record a step in the takeover of Dkron's data."""
-        await self._update(self._keys.takeover, None, lambda old: change(old or Takeover()))
+        await self._update(TAKEOVER, None, lambda old: change(old or Takeover()))
 
 
 # ---- Calendars, each stored with its latest revisions.
@@ -184,7 +188,7 @@ def _check_owner(name: str, old: ConcurrencyGroup | None, source: str, take: boo
 class Alarms(Writer):
     async def begin(self, name: str, alarm: Alarm) -> None:
         """Record an alarm. If another server has recorded the same one, keep that."""
-        await self._update(self._keys.alarm, name, lambda old: alarm if old is None or old.ended else old)
+        await self._update(ALARMS, name, lambda old: alarm if old is None or old.ended else old)
 
     async def take_over(self, name: str, by: str) -> None:
         """Make another server responsible for ending the alarm, because the one that raised it is gone."""
@@ -201,7 +205,7 @@ class Alarms(Writer):
 
     async def _change(self, name: str, change: Callable[[Alarm], Alarm]) -> None:
         """Change an alarm that is open."""
-        await self._update(self._keys.alarm, name, lambda old: old if old is None or old.ended else change(old))
+        await self._update(ALARMS, name, lambda old: old if old is None or old.ended else change(old))
 
     async def note_alone(self, created: int) -> None:
         """Record that the jobs created up to this time (ns) have been in a cluster of one node."""
@@ -209,7 +213,7 @@ class Alarms(Writer):
         def make(old: Growth | None) -> Growth:
             return Growth(created) if old is None else Growth(max(old.alone, created), old.accepted)
 
-        await self._update(self._keys.growth, None, make)
+        await self._update(GROWTH, None, make)
 
     async def accept_untagged(self, created: int, *, by: str) -> None:
         """Raise no alarm about the jobs without tags that were created up to this time (ns)."""
@@ -218,7 +222,7 @@ class Alarms(Writer):
             return Growth(0, created) if old is None else Growth(old.alone, max(old.accepted, created))
 
         await self._update(
-            self._keys.growth,
+            GROWTH,
             None,
             make,
             lambda _, __: self._audit(by, Action.CHANGED, ObjectKind.SETTINGS, detail="untagged: all"),
@@ -248,7 +252,7 @@ class Sources(Writer):
 
     def holds(self, directory: str, digest: str) -> bool:
         """Whether the files with this digest count, as far as this server knows."""
-        source = self._mirror.sources.get(directory)
+        source = self._mirror.table(SOURCES).get(directory)
         return source is not None and source.value.digest == digest
 
     async def claim(self, directory: str, digest: str, newest: int, *, by: str, force: bool) -> bool:
@@ -266,5 +270,5 @@ class Sources(Writer):
                     return old
             return SourceRecord(digest, changed, self._now(), by)
 
-        _, record = await self._update(self._keys.source, directory, make)
+        _, record = await self._update(SOURCES, directory, make)
         return record.digest == digest

@@ -8,8 +8,10 @@ from dataclasses import dataclass
 
 import msgspec
 
+from dkronpy.catalog.alert_kinds import SILENCES
 from dkronpy.catalog.job_names import ancestors_of, other_name, state_of
 from dkronpy.catalog.keys import encode
+from dkronpy.catalog.migration_kinds import COMPARISONS, MOVES
 from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.moves import check_edit
 from dkronpy.catalog.writing import (
@@ -218,12 +220,12 @@ class Jobs(Writer):
                 Delete(keys.job(name)),
                 Put(keys.edit(name, since), encode(Edit(since, by))),
                 self._audit(by, Action.DELETED, ObjectKind.JOB, name, version=since),
-                *(Delete(keys.silence(id)) for id in self._mirror.silences_of(name)),
+                *(Delete(keys.of(SILENCES)(id)) for id in self._mirror.silences_of(name)),
             ]
             if name in self._mirror.backfills:
                 operations.append(Delete(keys.backfill(name)))
-            if name in self._mirror.moves:
-                operations += [Delete(keys.move(name)), Delete(keys.comparison(name))]
+            if name in self._mirror.table(MOVES):
+                operations += [Delete(keys.of(MOVES)(name)), Delete(keys.of(COMPARISONS)(name))]
             if name not in self._mirror.states:  # without a state, a later leader would miss the deletion
                 guards.append(Guard(keys.state(name), 0))
                 operations.append(Put(keys.state(name), encode(JobState())))

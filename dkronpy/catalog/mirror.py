@@ -12,7 +12,10 @@ from typing import Any, Final, Generic, TypeVar
 import msgspec
 
 from dkronpy.catalog import rollback
-from dkronpy.catalog.keys import AnyKind, Keys, RecordKind
+from dkronpy.catalog.alert_kinds import ALARMS, SILENCES
+from dkronpy.catalog.keys import Keys
+from dkronpy.catalog.kinds import AnyKind, RecordKind
+from dkronpy.catalog.standby_kinds import PAIRING
 from dkronpy.model import executors
 from dkronpy.model.cluster_zone import ClusterZone
 from dkronpy.model.credentials import Link, LinkSecret
@@ -100,15 +103,11 @@ class Mirror:
         self.imported = self.table(keys.imported)
         self.backfills = self.table(keys.backfill)
         """The newest backfill of each job that has had one."""
-        self.moves = self.table(keys.move)
         self.drains = self.table(keys.drain)
         """By node."""
         self.concurrency_groups = self.table(keys.concurrency_group)
         """Those that are defined, by name."""
         self.calendars = self.table(keys.calendar)
-        self.sources = self.table(keys.source)
-        """By directory."""
-        self.channels = self.table(keys.channel)
         self.secrets = self.table(keys.secret)
         self.sessions = self.table(keys.session)
         """Also those that have expired."""
@@ -119,12 +118,6 @@ class Mirror:
         """Also those that have expired or were revoked."""
         self.executors = self.table(keys.executor)
         """Those that packages on the nodes have."""
-        self.notifications = self.table(keys.notification)
-        """By id. Ids sort by the time when they were made."""
-        self.silences = self.table(keys.silence)
-        """By id. The leader deletes those that have ended."""
-        self.views = self.table(keys.view)
-        self.alarms = self.table(keys.alarm)
         self.activity = self.table(keys.audit_entry)
         """By id. Ids sort by the time of the entry."""
 
@@ -191,7 +184,7 @@ class Mirror:
 
     @property
     def pairing(self) -> Versioned[Pairing] | None:
-        return self.get(self.keys.pairing, None)
+        return self.get(PAIRING, None)
 
     @property
     def dormant(self) -> bool:
@@ -225,7 +218,7 @@ class Mirror:
     @property
     def open_alarms(self) -> dict[str, Alarm]:
         """Return the faults that the cluster has now, the oldest first."""
-        alarms = {name: alarm.value for name, alarm in self.alarms.items() if not alarm.value.ended}
+        alarms = {name: alarm.value for name, alarm in self.table(ALARMS).items() if not alarm.value.ended}
         return dict(sorted(alarms.items(), key=lambda item: item[1].since))
 
     @property
@@ -247,7 +240,7 @@ class Mirror:
 
     def silences_of(self, job: str) -> dict[str, Silence]:
         """Return the silences that name only this job, by id."""
-        return {id: stored.value for id, stored in self.silences.items() if stored.value.jobs == (job,)}
+        return {id: stored.value for id, stored in self.table(SILENCES).items() if stored.value.jobs == (job,)}
 
     def in_flight(self) -> Iterator[Execution]:
         """Yield every execution that has not ended."""

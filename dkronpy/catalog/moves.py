@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from dkronpy.catalog.job_names import ancestors_of
 from dkronpy.catalog.keys import encode
+from dkronpy.catalog.migration_kinds import COMPARISONS, MOVES
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.writing import JobNotFound, Owned, Writer, WrongSide, guard
 from dkronpy.model.activity import Action, ObjectKind
@@ -19,13 +20,13 @@ from dkronpy.store.contract import Delete, Operation, Put
 
 def move_of(mirror: Mirror, name: str) -> Move | None:
     """Return the move of a job. An earlier release leaves it in the store when it deletes the job."""
-    job, move = mirror.jobs.get(name), mirror.moves.get(name)
+    job, move = mirror.jobs.get(name), mirror.table(MOVES).get(name)
     return None if job is None or move is None or move.value.since < job.value.created else move.value
 
 
 def moving_jobs(mirror: Mirror) -> Iterator[tuple[Job, Move]]:
     """Yield the jobs that have a counterpart."""
-    for name in sorted(mirror.moves):
+    for name in sorted(mirror.table(MOVES)):
         if (move := move_of(mirror, name)) is not None:
             yield mirror.jobs[name].value, move
 
@@ -71,9 +72,9 @@ class Moves(Writer):
         def audit(_old: Move | None, _new: Move | None) -> Put:
             return self._audit(by, Action.CHANGED, ObjectKind.JOB, name, detail="counterpart")
 
-        _, move = await self._update(self._keys.move, name, make, audit)
+        _, move = await self._update(MOVES, name, make, audit)
         if move is None:
-            await self._store.commit([], [Delete(self._keys.comparison(name))])
+            await self._store.commit([], [Delete(self._keys.of(COMPARISONS)(name))])
 
     # ---- What people ask for. These raise JobError.
 
@@ -169,16 +170,16 @@ class Moves(Writer):
                 raise WrongSide("", f"job {name!r} has no old scheduler: import it with --shadow, or edit its shadow")
             edits, new = change(job, move)
             if not edits and new == move:
-                if await self._confirm(keys.move(name), mirror.moves[name]):
+                if await self._confirm(keys.of(MOVES)(name), mirror.table(MOVES)[name]):
                     return
                 continue
             who = by or ("" if move.switch is None else move.switch.by)
-            operations: list[Operation] = [Put(keys.move(name), encode(new))]
+            operations: list[Operation] = [Put(keys.of(MOVES)(name), encode(new))]
             if edits:
                 operations += self._put_revisions(edits, who)
             if act := _act(job, move, edits[-1] if edits else job, new):
                 operations.append(self._audit(who, act[0], ObjectKind.JOB, name, detail=act[1]))
-            guards = [guard(keys.job(name), mirror.jobs[name]), guard(keys.move(name), mirror.moves[name])]
+            guards = [guard(keys.job(name), mirror.jobs[name]), guard(keys.of(MOVES)(name), mirror.table(MOVES)[name])]
             if await self._commit(guards, operations) is not None:
                 return
 

@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.catalog.keys import RecordKind
+from dkronpy.catalog.kinds import RecordKind
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.secrets import NOT_SEALED, NoKey, SealedRecords, Sealing
 from dkronpy.model.activity import ObjectKind

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from dkronpy.catalog.keys import RecordKind
+from dkronpy.catalog.dashboard_kinds import VIEWS
+from dkronpy.catalog.kinds import RecordKind
 from dkronpy.catalog.writing import NamedRecords
 from dkronpy.model.activity import ObjectKind
 from dkronpy.model.differences import FieldValues
@@ -15,7 +16,7 @@ class SavedViews(NamedRecords[ViewRecord]):
 
     @property
     def _kind(self) -> RecordKind[str, ViewRecord]:
-        return self._keys.view
+        return VIEWS
 
     def _values(self, name: str, record: ViewRecord) -> FieldValues:
         return {"address": record.address}
@@ -24,7 +25,7 @@ class SavedViews(NamedRecords[ViewRecord]):
         """Save a view, and return it as it was and as it is. Raises SpecError if there is no room for a new one."""
 
         def make(old: ViewRecord | None) -> ViewRecord:
-            if old is None and len(self._mirror.views) >= MAX_VIEWS:
+            if old is None and len(self._mirror.table(VIEWS)) >= MAX_VIEWS:
                 raise SpecError([("name", f"at most {MAX_VIEWS} views can be saved for everybody: delete one first")])
             return old if old and old.address == address else ViewRecord(address, self._now(), by)
 

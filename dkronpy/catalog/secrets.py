@@ -14,7 +14,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
-from dkronpy.catalog.keys import RecordKind
+from dkronpy.catalog.kinds import RecordKind
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.writing import MOST_NAMED, EditConflict, HasDependents, NamedRecords
 from dkronpy.model.activity import ObjectKind

@@ -12,6 +12,7 @@ from urllib.parse import quote
 from msgspec.structs import replace
 from pydantic import TypeAdapter, ValidationError
 
+from dkronpy.catalog.alert_kinds import CHANNELS, SILENCES
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.mirror import Mirror, Versioned
@@ -92,7 +93,7 @@ class Silences(Writer):
 
     def current(self) -> dict[str, Silence]:
         """Return the silences that are not over by id, the oldest first."""
-        now, stored = self._now(), self._mirror.silences
+        now, stored = self._now(), self._mirror.table(SILENCES)
         ids = sorted(stored, key=lambda id: (stored[id].value.since, id))
         return {id: stored[id].value for id in ids if not is_over(stored[id].value, now)}
 
@@ -136,7 +137,7 @@ class Silences(Writer):
             assert old is not None, "only a change is audited"
             return self._audit(by, Action.DELETED, ObjectKind.SILENCE, old.job, detail=_summary(old), old={"id": id})
 
-        old, _ = await self._update(self._keys.silence, id, lambda _: None, audit)
+        old, _ = await self._update(SILENCES, id, lambda _: None, audit)
         return old
 
     async def _add(self, make: Callable[[int], Silence], by: str) -> tuple[str, Silence]:
@@ -153,14 +154,14 @@ class Silences(Writer):
                 raise JobError("", f"there are {MAX_SILENCES} silences already: end some, or use patterns such as db-*")
             if len(same) - len(replaced) >= MAX_OF_JOB:
                 raise JobError("jobs", f"job {job!r} has {MAX_OF_JOB} silences already: end some")
-            guards.append(Guard(keys.silence(id), 0))
+            guards.append(Guard(keys.of(SILENCES)(id), 0))
             if job:
                 guards.append(guard(keys.job(job), mirror.jobs[job]))
             action = Action.ACKNOWLEDGED if silence.taken else Action.CREATED
             detail = _names(silence, by) + _summary(silence)
             operations: list[Operation] = [
-                Put(keys.silence(id), encode(silence)),
-                *(Delete(keys.silence(other)) for other in replaced),
+                Put(keys.of(SILENCES)(id), encode(silence)),
+                *(Delete(keys.of(SILENCES)(other)) for other in replaced),
                 Put(keys.lineage, f"{silence.since} {job}".encode()),
                 self._audit(by, action, ObjectKind.SILENCE, job, detail=detail, new=_values(id, silence)),
             ]
@@ -176,7 +177,7 @@ class Silences(Writer):
             stored = mirror.jobs.get(name := next(iter(one.jobs), ""))
             return teams.of(name, None if stored is None else stored.value)
 
-        return Counter(team_of(stored.value) for stored in mirror.silences.values())[team_of(silence)]
+        return Counter(team_of(stored.value) for stored in mirror.table(SILENCES).values())[team_of(silence)]
 
     def _unknown(
         self, silence: Silence, sees: Callable[[str], bool], sees_channel: Callable[[str], bool]
@@ -186,7 +187,7 @@ class Silences(Writer):
             if "*" not in name and not (name in self._mirror.jobs and sees(name)):
                 yield f"jobs.{index}", f"there is no job {name[:80]!r}: correct the name, or write a pattern with *"
         for index, name in enumerate(silence.channels):
-            if "*" not in name and name != OWNER and not (name in self._mirror.channels and sees_channel(name)):
+            if "*" not in name and name != OWNER and not (name in self._mirror.table(CHANNELS) and sees_channel(name)):
                 yield f"channels.{index}", f"there is no channel {name[:80]!r}: dkron channel list shows them"
 
     # ---- The links in messages. They are not stored: their signature covers all that they say.

@@ -9,8 +9,10 @@ from typing import Any
 import msgspec
 
 from dkronpy.catalog.job_names import state_of
-from dkronpy.catalog.keys import AnyKind, Keys, encode
+from dkronpy.catalog.keys import Keys, encode
+from dkronpy.catalog.kinds import AnyKind, Standby
 from dkronpy.catalog.mirror import Mirror, Versioned
+from dkronpy.catalog.standby_kinds import PAIRING
 from dkronpy.catalog.writing import Writer, guard
 from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.job import JobState, Leftovers
@@ -36,12 +38,12 @@ class Pairings(Writer):
     async def begin(self, *, standby: bool) -> None:
         """Create the record with this role, unless there is one."""
         if self._mirror.pairing is None:
-            await self._update(self._keys.pairing, None, lambda old: old or self._new(standby, BY))
+            await self._update(PAIRING, None, lambda old: old or self._new(standby, BY))
 
     async def follow(self, *, by: str) -> None:
         """Stand by for whichever cluster answers, and let its jobs replace those of this one."""
         await self._update(
-            self._keys.pairing,
+            PAIRING,
             None,
             lambda _: self._new(True, by),
             lambda _, new: self._switched(new),
@@ -50,7 +52,7 @@ class Pairings(Writer):
     async def ask(self, promotion: Promotion) -> None:
         """Request a takeover, if this cluster stands by."""
         await self._update(
-            self._keys.pairing,
+            PAIRING,
             None,
             lambda old: msgspec.structs.replace(old, asked=promotion) if old and old.standby else old,
         )
@@ -66,7 +68,7 @@ class Pairings(Writer):
         """Write the record, unless it has changed since it was read. Return whether it is `new` now."""
         if new == old.value:
             return True
-        key = self._keys.pairing()
+        key = self._keys.of(PAIRING)()
         audit = [self._switched(new)] if new.standby != old.value.standby else []
         return await self._commit([guard(key, old)], [Put(key, encode(new)), *audit]) is not None
 
@@ -89,12 +91,7 @@ class Pairings(Writer):
 
 def shared_kinds(keys: Keys) -> dict[str, AnyKind]:
     """Return the kinds of records that both clusters have alike, by name."""
-    kinds: tuple[AnyKind, ...] = (
-        *(keys.job, keys.state, keys.trigger, keys.calendar, keys.concurrency_group, keys.settings, keys.pause),
-        *(keys.backfill, keys.silence, keys.ping, keys.link, keys.link_secret, keys.move, keys.zone, keys.deletion),
-        *keys.two_way,
-    )
-    return {kind.name: kind for kind in kinds}
+    return {name: kind for name, kind in keys.kinds.items() if kind.life_cycle.standby is not Standby.NOT_COPIED}
 
 
 def shared_records(mirror: Mirror) -> Iterator[tuple[AnyKind, Any, Versioned[Any]]]:

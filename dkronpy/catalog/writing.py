@@ -10,8 +10,10 @@ from typing import Any, ClassVar, Final, Generic, NamedTuple, Self, TypeVar
 
 import msgspec
 
-from dkronpy.catalog.keys import RecordKind, encode
+from dkronpy.catalog.keys import encode
+from dkronpy.catalog.kinds import RecordKind, Standby
 from dkronpy.catalog.mirror import EMPTY, Mirror, Versioned
+from dkronpy.catalog.standby_kinds import DELETIONS
 from dkronpy.model.activity import MAX_DETAIL, Action, AuditEntry, ObjectKind, changed_fields
 from dkronpy.model.differences import FieldValues, differences
 from dkronpy.model.job import Edit, Job, JobState
@@ -166,7 +168,7 @@ class Writer:
 
         After a conflict, `make` is called again with the new value. Nothing is written if it changes nothing.
         `audit` makes the audit entry from both values."""
-        key = kind.key(id)
+        key = self._keys.of(kind).key(id)
         while True:
             current = self._mirror.get(kind, id)
             old = None if current is None else current.value
@@ -176,7 +178,7 @@ class Writer:
                     return old, new
                 continue
             operations: list[Operation] = [Delete(key) if new is None else Put(key, encode(new))]
-            if new is None and kind in self._keys.two_way:
+            if new is None and kind.life_cycle.standby is Standby.TWO_WAY:
                 operations += self._mark_deletion(key, old)
             if audit is not None:
                 operations.append(audit(old, new))
@@ -187,7 +189,7 @@ class Writer:
         """Return the operations that make a deletion last in a pair of clusters, and that remove old marks."""
         if self._mirror.pairing is None:
             return []
-        id, deletion, now = key.removeprefix(self._keys.root), self._keys.deletion, self._now()
+        id, deletion, now = key.removeprefix(self._keys.root), self._keys.of(DELETIONS), self._now()
         marks = self._mirror.table(deletion).items()
         old = [other for other, mark in marks if mark.value.at < now - DELETIONS_KEPT and other != id]
         mark = Put(deletion(id), encode(Deletion(max(now, record.since))))

@@ -10,7 +10,9 @@ from typing import Final
 
 import msgspec
 
+from dkronpy.catalog.alert_kinds import CHANNELS
 from dkronpy.catalog.catalog import Catalog
+from dkronpy.catalog.dsari_kinds import SOURCES
 from dkronpy.catalog.writing import EditConflict, HasDependents, JobError, JobNotFound, ParentNotFound
 from dkronpy.dsari.config_files import signature
 from dkronpy.dsari.jobs import Content, load
@@ -267,7 +269,7 @@ class JobWatcher:
             self._report(SourceState.PENDING, content, problems=[f"cannot write to the store: {error}"])
             return False
         if problems is None or not self._sources.holds(self.report.directory, merged.digest):
-            source = self._mirror.sources.get(self.report.directory)
+            source = self._mirror.table(SOURCES).get(self.report.directory)
             who = "another server" if source is None else source.value.by
             newer = f"{who} has newer files in {self._path}: update these files, or send HUP to use them"
             self._report(SourceState.OUTDATED, content, problems=[newer])
@@ -304,7 +306,7 @@ class JobWatcher:
             calendars=frozenset(
                 name for name, record in self._mirror.calendars.copy().items() if record.value.calendar is not None
             ),
-            channels=self._mirror.channels.copy(),
+            channels=self._mirror.table(CHANNELS).copy(),
         )
 
     def _report(self, state: SourceState, content: Content | None = None, *, problems: Iterable[str]) -> None:

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import quote, unquote
 
+from dkronpy.catalog.dsari_kinds import FILE_MARKS
 from dkronpy.catalog.job_names import find_job
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.mirror import Mirror
@@ -335,7 +336,7 @@ class TriggerWatcher:
         )
         for warning in warnings:
             log.warning("trigger file: %s", ascii(warning), extra={"job": claim.job})
-        by, key = claim.node, self._keys.file_mark(claim.node)
+        by, key = claim.node, self._keys.of(FILE_MARKS)(claim.node)
         return await self._requests.trigger(
             target.value.name,
             lambda job, now: to_trigger(spec, job.parameters, now=now, by=by, kind=Trigger.FILE, data=data, past=True),
@@ -345,8 +346,8 @@ class TriggerWatcher:
 
     async def _mark(self, node: str) -> tuple[int, int]:
         """Return a server's mark and its revision."""
-        entry = await self._store.get(self._keys.file_mark(node))
-        return (0, 0) if entry is None else (self._keys.file_mark.decode(entry.value).claim, entry.revision)
+        entry = await self._store.get(self._keys.of(FILE_MARKS)(node))
+        return (0, 0) if entry is None else (FILE_MARKS.decode(entry.value).claim, entry.revision)
 
     def _report(self, failing: str) -> None:
         """Log when handling trigger files starts to fail."""

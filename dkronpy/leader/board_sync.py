@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import Final
 from urllib.parse import unquote
 
+from dkronpy.catalog.alert_kinds import ALARMS, CHANNELS, NOTIFICATIONS, SILENCES
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.mirror import Change, Mirror
 from dkronpy.election.claims import Deposed
@@ -173,11 +174,11 @@ def snapshot(mirror: Mirror, edits: dict[str, Sequence[Edit]], now: int) -> Snap
         imported={name: runs.value for name, runs in mirror.imported.items()},
         reports={run: report.value for run, report in mirror.host_reports.items()},
         roles={name: role.value for name, role in mirror.roles.items()},
-        channels={name: record.value.channel for name, record in mirror.channels.items()},
-        channels_changed={name: record.value.since for name, record in mirror.channels.items()},
-        notifications={id: notification.value for id, notification in mirror.notifications.items()},
-        alarms={name: alarm.value for name, alarm in mirror.alarms.items()},
-        silences={id: silence.value for id, silence in mirror.silences.items()},
+        channels={name: record.value.channel for name, record in mirror.table(CHANNELS).items()},
+        channels_changed={name: record.value.since for name, record in mirror.table(CHANNELS).items()},
+        notifications={id: notification.value for id, notification in mirror.table(NOTIFICATIONS).items()},
+        alarms={name: alarm.value for name, alarm in mirror.table(ALARMS).items()},
+        silences={id: silence.value for id, silence in mirror.table(SILENCES).items()},
         node_limits=mirror.node_limits,
         reports_sent=frozenset(
             record.value.executions[place].key

@@ -10,8 +10,6 @@ import logging
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import TypeVar
 
-import msgspec
-
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.election.claims import Deposed
@@ -200,23 +198,13 @@ class ClockCorrection:
         return recent + [execution for execution in older.executions if execution.last >= since]
 
     async def _correct_others(self, now: int) -> None:
-        """Correct the pause, the calendars and the job directories."""
-        keys, mirror = self._resources.keys, self._resources.mirror
-        if (paused := mirror.pause) is not None and (
-            pause := correction.corrected_pause(paused.value, now)
-        ) != paused.value:
-            await self._commit([Guard(keys.pause(), paused.revision)], [Put(keys.pause(), encode(pause))])
-        for name, calendar in list(mirror.calendars.items()):
-            if (record := correction.corrected_calendar(calendar.value, now)) != calendar.value:
-                await self._commit(
-                    [Guard(keys.calendar(name), calendar.revision)], [Put(keys.calendar(name), encode(record))]
-                )
-        for directory, source in list(mirror.sources.items()):
-            if source.value.newest > now:
-                record = msgspec.structs.replace(source.value, newest=now)
-                await self._commit(
-                    [Guard(keys.source(directory), source.revision)], [Put(keys.source(directory), encode(record))]
-                )
+        """Correct the records that belong to no job, such as the pause and the calendars."""
+        for kind in self._resources.keys.kinds.values():
+            if kind.correct_times is None:
+                continue
+            for id, stored in list(self._resources.mirror.table(kind).items()):
+                if (record := kind.correct_times(stored.value, now)) != stored.value:
+                    await self._commit([Guard(kind.key(id), stored.revision)], [Put(kind.key(id), encode(record))])
 
     async def _commit(self, guards: Sequence[Guard], operations: Iterable[Operation]) -> bool:
         """Write if the guards hold, and wait until the mirror shows the result. Return false if they don't, once the

@@ -7,6 +7,7 @@ import random
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from dataclasses import dataclass, field
 
+from dkronpy.catalog.alert_kinds import NOTIFICATIONS
 from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror, Versioned
@@ -171,7 +172,7 @@ def operations_of(step: Step, keys: Keys) -> list[Operation]:
         change(keys.trigger(name, group), trigger)
     operations.extend(Delete(keys.kinds[kind].key(id)) for kind, id in step.done)
     for id, notification in step.notifications.items():
-        change(keys.notification(id), notification)
+        change(keys.of(NOTIFICATIONS)(id), notification)
     for node, limits in step.node_limits.items():
         change(keys.node_limits(node), limits)
     if step.cursor is not None:

@@ -9,6 +9,7 @@ import msgspec
 
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.mirror import Mirror, Versioned
+from dkronpy.catalog.standby_kinds import PAIRING
 from dkronpy.catalog.writing import guard
 from dkronpy.election.claims import Deposed
 from dkronpy.leader.commit import Resources
@@ -67,10 +68,10 @@ async def switch(resources: Resources, epoch: Versioned[Epoch]) -> None:
             operations.append(Put(keys.cursor(), encode(cursor)))
         elif not new.copied:  # the states are still those of this cluster
             new = msgspec.structs.replace(new, notified=old.notified)
-        operations.append(Put(keys.pairing(), encode(new)))
+        operations.append(Put(keys.of(PAIRING)(), encode(new)))
         seen = mirror.revision
         try:
-            guards = [guard(keys.epoch(), epoch), guard(keys.pairing(), mine)]
+            guards = [guard(keys.epoch(), epoch), guard(keys.of(PAIRING)(), mine)]
             await mirror.reached(await resources.store.commit(guards, operations))
         except Conflict as conflict:
             if conflict.key == keys.epoch():

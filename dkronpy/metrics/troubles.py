@@ -8,6 +8,7 @@ from typing import Final, TypeAlias
 
 from prometheus_client.core import GaugeMetricFamily
 
+from dkronpy.catalog.alert_kinds import SILENCES
 from dkronpy.catalog.chains import definition
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.mirror import Mirror
@@ -38,7 +39,7 @@ def trouble_gauges(mirror: Mirror, nodes: Sequence[Member], now: int) -> Iterato
     silenced = GaugeMetricFamily(
         "dkron_job_silenced", "1 if the job is silenced, or its failure is taken.", labels=("job_name", "taken")
     )
-    active = ActiveSilences(mirror.silences, now)
+    active = ActiveSilences(mirror.table(SILENCES), now)
     for job, state, silence in _jobs(mirror, active):
         name, level = job.name, job.notify.level.value
         urgent = is_urgent(job, partial(definition, mirror), mirror.dependents)
@@ -48,7 +49,7 @@ def trouble_gauges(mirror: Mirror, nodes: Sequence[Member], now: int) -> Iterato
         if story is not None and story.lasts:
             flapping.add_metric((name, level), max(now - story.since, 0) / SECOND)
         if silence:
-            silenced.add_metric((name, str(mirror.silences[silence].value.taken).lower()), 1)
+            silenced.add_metric((name, str(mirror.table(SILENCES)[silence].value.taken).lower()), 1)
     yield from (broken, flapping, silenced, _silenced_nodes(mirror, nodes, now))
 
 
@@ -58,7 +59,7 @@ def _jobs(mirror: Mirror, active: ActiveSilences) -> list[_Row]:
     def rows(names: Iterable[str]) -> Iterator[_Row]:
         for name in names:
             state = state_of(mirror, name)
-            yield mirror.jobs[name].value, state, active.of(name, state) if mirror.silences else ""
+            yield mirror.jobs[name].value, state, active.of(name, state) if mirror.table(SILENCES) else ""
 
     flapping = {name for name, stored in mirror.states.items() if stored.value.flaps}
     troubled = mirror.outages | flapping
@@ -70,7 +71,7 @@ def _jobs(mirror: Mirror, active: ActiveSilences) -> list[_Row]:
         if len(loud) == MAX_JOBS:
             break
     running = (name for name in mirror.executions if name not in troubled and name in mirror.jobs)
-    return [*loud, *quiet, *(row for row in rows(running if mirror.silences else ()) if row[2])][:MAX_JOBS]
+    return [*loud, *quiet, *(row for row in rows(running if mirror.table(SILENCES) else ()) if row[2])][:MAX_JOBS]
 
 
 def _trouble(job: Job, state: JobState, now: int, *, urgent: bool) -> tuple[Outage | None, Flapping | None]:
@@ -85,7 +86,7 @@ def _trouble(job: Job, state: JobState, now: int, *, urgent: bool) -> tuple[Outa
 
 def _silenced_nodes(mirror: Mirror, nodes: Sequence[Member], now: int) -> GaugeMetricFamily:
     gauge = GaugeMetricFamily("dkron_node_silenced", "1 if the node is silenced.", labels=("node",))
-    silences = [stored.value for stored in mirror.silences.values() if not stored.value.jobs]
+    silences = [stored.value for stored in mirror.table(SILENCES).values() if not stored.value.jobs]
     for node in nodes:
         if silencing(silences, "", (node.name,), "", now) is not None:
             gauge.add_metric((node.name,), 1)

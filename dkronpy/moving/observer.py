@@ -9,6 +9,7 @@ from contextlib import suppress
 from typing import Final
 
 from dkronpy.catalog.comparisons import Comparisons
+from dkronpy.catalog.migration_kinds import MOVES
 from dkronpy.catalog.mirror import Change, Mirror
 from dkronpy.catalog.moves import move_of, moving_jobs
 from dkronpy.catalog.writing import first_names
@@ -80,7 +81,7 @@ class Observer:
 
     async def run(self) -> None:
         """Look until cancelled."""
-        unsubscribe, result = self._mirror.subscribe(self._changed, self._mirror.keys.move), self._next
+        unsubscribe, result = self._mirror.subscribe(self._changed, MOVES), self._next
         try:
             async with asyncio.TaskGroup() as group:
                 while True:
@@ -89,7 +90,7 @@ class Observer:
                     result, self._next = self._next, asyncio.get_running_loop().create_future()
                     result.set_result(await self._look(group))
                     with suppress(TimeoutError):
-                        async with asyncio.timeout(INTERVAL - REST if self._mirror.moves else None):
+                        async with asyncio.timeout(INTERVAL - REST if self._mirror.table(MOVES) else None):
                             await self._wake.wait()
         finally:
             unsubscribe()
@@ -125,7 +126,7 @@ class Observer:
     async def _subjects(self) -> dict[str, list[Subject]]:
         """Return what to ask each node. Note a problem for the jobs that have none."""
         now, by_node = self._now(), dict[str, list[Subject]]()
-        if self._mirror.moves and not self._has_read:
+        if self._mirror.table(MOVES) and not self._has_read:
             await self._comparisons.records()
             self._has_read = True
         twice = {*self._comparisons.running_twice()}  # their alarm must not end just because nobody looks any more

@@ -9,6 +9,7 @@ from typing import Any, Final, NamedTuple
 
 from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.job_names import ancestors_of, open_runs, state_of
+from dkronpy.catalog.migration_kinds import MOVES
 from dkronpy.catalog.mirror import Change
 from dkronpy.catalog.moves import moving_jobs, roots_of
 from dkronpy.catalog.writing import JobError
@@ -67,7 +68,7 @@ class Switcher:
             unsubscribe()
 
     def _wake(self, changes: Sequence[Change]) -> None:
-        if self._mirror.moves and any(change.kind in ("moves", "jobs") for change in changes):
+        if self._mirror.table(MOVES) and any(change.kind in ("moves", "jobs") for change in changes):
             self._changed.set()
 
     # ---- The steps that need no old scheduler.

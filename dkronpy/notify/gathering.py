@@ -10,6 +10,7 @@ from typing import Any, Final, cast
 
 from msgspec.structs import replace
 
+from dkronpy.catalog.alert_kinds import ALARMS, NOTIFICATIONS, SILENCES
 from dkronpy.catalog.chains import blockers, descendants
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.silences import ActiveSilences
@@ -86,11 +87,11 @@ def _current_alarm(subject: Subject, mirror: Mirror) -> Subject:
     outage = subject.outage
     if outage.ended or outage.problem is not Problem.FAULT:
         return subject
-    if (stored := mirror.alarms.get(subject.name)) is not None and (alarm := stored.value).since == outage.since:
+    if (stored := mirror.table(ALARMS).get(subject.name)) is not None and (alarm := stored.value).since == outage.since:
         return replace(subject, outage=replace(outage, ended=alarm.ended, detail=alarm.text, title=alarm.title))
     ends = (
         other.outage
-        for notification in mirror.notifications.values()
+        for notification in mirror.table(NOTIFICATIONS).values()
         for other in notification.value.subjects
         if other.ended and other.outage.since == outage.since and other.key == subject.key
     )
@@ -148,7 +149,7 @@ class Gatherer:
     async def gather(self, notification: Notification, now: int, public_url: str, *, separate: bool = False) -> Facts:
         """Return the facts for a notification. Those that can't be read in time are missing. With `separate`, each
         subject becomes a message of its own, so all get details."""
-        members, silences = self._members(), ActiveSilences(self._mirror.silences, now)
+        members, silences = self._members(), ActiveSilences(self._mirror.table(SILENCES), now)
         exclusions = Exclusions({name: stored.value for name, stored in self._mirror.calendars.items()})
         jobs = [
             self._with_memory(current(subject, self._mirror, members, silences)) for subject in notification.subjects

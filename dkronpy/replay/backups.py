@@ -8,6 +8,7 @@ from typing import Any
 
 from dkronpy.backup.file import Header, Line, Run, Value
 from dkronpy.catalog.keys import Keys
+from dkronpy.catalog.standby_kinds import PAIRING
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.job import Job, JobState
 from dkronpy.model.order import Key
@@ -29,7 +30,7 @@ _KINDS = frozenset(
 
 def from_backup(lines: Iterable[Line], source: str, start: int) -> Recording:
     """Return what a backup says about the time from `start` (ns) on."""
-    keys, version = Keys(""), ""
+    keys, version = Keys("", [PAIRING]), ""
     stored: defaultdict[str, dict[Any, Any]] = defaultdict(dict)
     executions: defaultdict[str, dict[Key, Execution]] = defaultdict(dict)
     older: set[tuple[str, tuple[State, ...]]] = set()

@@ -13,6 +13,7 @@ from urllib.parse import urlsplit
 
 from msgspec.structs import replace
 
+from dkronpy.catalog.kinds import Growth
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.config import Settings
 from dkronpy.model.member import Member
@@ -139,9 +140,9 @@ class Situation:
     def _has_other_records(self) -> bool:
         """Whether the store may have anything from users that a job directory can't define."""
         mirror = self.mirror
-        named = (mirror.channels, mirror.secrets, mirror.roles, mirror.tokens, mirror.calendars)
+        protected = (kind for kind in mirror.keys.kinds.values() if kind.life_cycle.growth is Growth.PROTECTED)
         chosen = mirror.zone is not None and mirror.zone.by and not mirror.zone.follows
-        return not mirror.loaded.is_set() or any((*named, mirror.settings, chosen))
+        return not mirror.loaded.is_set() or bool(chosen) or any(map(mirror.table, protected))
 
     def _is_replaceable(self) -> bool:
         mirror, stage = self.mirror, self.membership.stage

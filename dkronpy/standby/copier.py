@@ -11,12 +11,16 @@ import msgspec
 from msgspec.structs import replace
 
 from dkronpy.api.access import ANONYMOUS
+from dkronpy.catalog.alert_kinds import CHANNELS
 from dkronpy.catalog.channels import Channels
+from dkronpy.catalog.dashboard_kinds import VIEWS
 from dkronpy.catalog.jobs import Jobs
-from dkronpy.catalog.keys import AnyKind, encode
+from dkronpy.catalog.keys import encode
+from dkronpy.catalog.kinds import AnyKind, Standby
 from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.secrets import JobSecrets, Sealing
 from dkronpy.catalog.standby import relative_key, shared_kinds, shared_records
+from dkronpy.catalog.standby_kinds import DELETIONS, PAIRING
 from dkronpy.catalog.writing import Writer, first_names, guard
 from dkronpy.model.job import Job, JobState
 from dkronpy.model.standby import BY, Bulletin, Inquiry, Pairing, Stance, with_counters
@@ -53,9 +57,9 @@ class Copier(Writer):
         """The states of the other cluster that the leader has yet to write, by job. Nobody else writes states."""
         self._of_old_release = False
         self._kinds = shared_kinds(mirror.keys)
-        self._newer_kinds = (mirror.keys.backfill, mirror.keys.role, mirror.keys.view, mirror.keys.deletion)
+        self._newer_kinds = (mirror.keys.backfill, mirror.keys.role, mirror.keys.of(VIEWS), mirror.keys.of(DELETIONS))
         """The kinds that release 0.3.0 does not send."""
-        self._owners = {mirror.keys.channel.name: Channels.owner, mirror.keys.secret.name: JobSecrets.owner}
+        self._owners = {CHANNELS.name: Channels.owner, mirror.keys.secret.name: JobSecrets.owner}
         self.revision = 0
         """The revision of the other store after which changes are needed; 0 if all records are."""
         self._needs_keys = False
@@ -73,7 +77,7 @@ class Copier(Writer):
         complete the copy. Raises StoreError."""
         if not self._take(bulletin):
             return None
-        fence = guard(self._keys.pairing(), mine)
+        fence = guard(self._keys.of(PAIRING)(), mine)
         left: dict[str, list[str]] = {}
         for part in _parts(self._due):
             problems = await asyncio.gather(*(self._write(key, fence, mine.value.unseen) for key in part))
@@ -147,33 +151,33 @@ class Copier(Writer):
     def _as_copy(self, kind: AnyKind, record: Any) -> Any:
         """Return a record of the other cluster as this one stores it."""
         keys = self._keys
-        if kind is keys.deletion or (kind is keys.link and record.by != ANONYMOUS):
+        if kind is keys.of(DELETIONS) or (kind is keys.link and record.by != ANONYMOUS):
             return replace(record, copied=True)
-        return replace(record, by=BY) if kind in keys.two_way else record
+        return replace(record, by=BY) if kind.life_cycle.standby is Standby.TWO_WAY else record
 
     def _stays(self, kind: AnyKind, key: str, old: Any, new: Any) -> bool:
         """Whether what this cluster has (`old`) counts over what the other one has (`new`). None is no record."""
         keys = self._keys
         if self._of_old_release and kind in self._newer_kinds:
             return True
-        if kind in keys.two_way:
+        if kind.life_cycle.standby is Standby.TWO_WAY:
             if new is None:
                 return old is None or not self._deleted_there(key, old)
             return new.since <= (self._deleted_here(key) if old is None else old.since)
         if old is None:
             return False
-        if kind is keys.deletion:
+        if kind is keys.of(DELETIONS):
             return not old.copied and (new is None or new.at <= old.at)
         return kind is keys.backfill and new is not None and new.since == old.since and old.cancelled > new.cancelled
 
     def _deleted_here(self, key: str) -> int:
         """Return when (ns) people have deleted a record in this cluster; -1 if they have not."""
-        mark = self._mirror.get(self._keys.deletion, key)
+        mark = self._mirror.get(DELETIONS, key)
         return -1 if mark is None or mark.value.copied else mark.value.at
 
     def _deleted_only_here(self) -> Iterator[str]:
         """Yield the keys of the secrets and channels that were deleted here, and that the other cluster still has."""
-        for key, mark in self._mirror.table(self._keys.deletion).items():
+        for key, mark in self._mirror.table(DELETIONS).items():
             kind, _, name = key.partition("/")
             needed = kind in self._owners and key in self._known and key not in self._due
             if needed and not mark.value.copied and self._mirror.get(self._kinds[kind], name) is None:
@@ -181,7 +185,7 @@ class Copier(Writer):
 
     def _deleted_there(self, key: str, record: Any) -> bool:
         """Whether the other cluster has deleted a record that it lacks. Otherwise it has never had it."""
-        deletion = self._keys.deletion
+        deletion = self._keys.of(DELETIONS)
         text = self._due.get(relative_key(self._keys, deletion, key))
         return record.by == BY or (text is not None and deletion.decode(text).at >= record.since)
 

@@ -12,6 +12,7 @@ from typing import Any
 
 import msgspec
 
+from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.keys import Keys
 from dkronpy.catalog.mirror import Mirror
@@ -97,7 +98,7 @@ class Region:
 
     def __init__(self, outside: Outside) -> None:
         self.outside = outside
-        self.store, self.history, self.keys = MemoryStore(), MemoryHistory(), Keys("dkron")
+        self.store, self.history, self.keys = MemoryStore(), MemoryHistory(), Keys("dkron", FEATURE_KINDS)
         self.mirror = Mirror(self.store, self.keys)
         self._sealing = Sealing(lambda: [b"k" * 32])
         self.catalog = Catalog(self.store, self.mirror, self.history, time.time_ns, self._sealing)

@@ -11,8 +11,12 @@ from typing import Any
 import msgspec
 import pytest
 
+from dkronpy.agent.features import FEATURE_KINDS
+from dkronpy.catalog.alert_kinds import CHANNELS, SILENCES
 from dkronpy.catalog.keys import Keys
+from dkronpy.catalog.kinds import Standby
 from dkronpy.catalog.standby import shared_kinds, shared_records
+from dkronpy.catalog.standby_kinds import DELETIONS
 from dkronpy.model.access import Level, Role
 from dkronpy.model.dependency import Dependency, Parent
 from dkronpy.model.job import Job, JobState, JobStatus
@@ -143,10 +147,10 @@ def content(at: Region) -> dict[str, Any]:
             heard = () if value.told is None else value.told.after.heard
             records[f"heard/{id}"] = [(one.receiver, one.owed, one.by) for one in heard]
             value = with_shared(JobState(), msgspec.structs.replace(value, absorbed=None, told=None))
-        elif kind in keys.two_way:
+        elif kind.life_cycle.standby is Standby.TWO_WAY:
             value = msgspec.structs.replace(value, by="")
-        if kind is not keys.deletion:
-            records[f"{kind.name}/{value.job if kind is keys.silence else id}"] = plain(msgspec.to_builtins(value))
+        if kind is not keys.of(DELETIONS):
+            records[f"{kind.name}/{value.job if kind is keys.of(SILENCES) else id}"] = plain(msgspec.to_builtins(value))
     return records
 
 
@@ -238,7 +242,7 @@ def test_after_switches_both_clusters_equal_one_that_never_switched(minutes: Col
 
 def test_each_kind_of_record_is_copied_or_known_to_stay() -> None:
     """Whoever adds a kind has to decide this, and to name it in docs/standby.md."""
-    keys = Keys("dkron")
+    keys = Keys("dkron", FEATURE_KINDS)
     of_runs = "runs kills clears hostreports imported receipts comparisons"
     of_nodes = "drains limits absences executors growth sources files takeover alarms leader lease cursor standby"
     of_people = "tokens sessions people notifications activity edits"
@@ -274,7 +278,7 @@ async def test_a_takeover_knows_what_is_broken_who_has_it_and_who_was_not_told_y
         await west.promote()
         await asyncio.sleep(60)
         assert told(outside)[2:] == ["brief failed and works"]
-        assert (west.mirror.outages, west.mirror.silences[id].value.by) == ({"taken"}, "bob")
+        assert (west.mirror.outages, west.mirror.table(SILENCES)[id].value.by) == ({"taken"}, "bob")
         await run(west, "taken")
         await asyncio.sleep(60)
         east.start()
@@ -283,7 +287,11 @@ async def test_a_takeover_knows_what_is_broken_who_has_it_and_who_was_not_told_y
         await asyncio.sleep(60)
         assert told(outside)[3:] == ["taken works"]
         for one in (east, west):
-            assert (state(one, "taken").status, one.mirror.outages, one.mirror.silences) == ("success", set(), {})
+            assert (state(one, "taken").status, one.mirror.outages, one.mirror.table(SILENCES)) == (
+                "success",
+                set(),
+                {},
+            )
 
 
 @pytest.mark.parametrize("absorbed", [False, True])
@@ -358,9 +366,9 @@ async def test_what_is_deleted_on_the_standby_is_gone_after_a_switch_and_back(af
         await second.catalog.channels.delete("ops", by="ann")
         await second.catalog.secrets.delete("db", by="ann", sees=lambda _: True)
         await asyncio.sleep(5)
-        assert ([*first.mirror.channels], [*first.mirror.secrets]) == (["ops"], ["db"])
+        assert ([*first.mirror.table(CHANNELS)], [*first.mirror.secrets]) == (["ops"], ["db"])
         for one in (second, first):
             await one.promote()
             await asyncio.sleep(5)
         for one in (first, second):
-            assert (one.mirror.channels, one.mirror.secrets, one.mirror.pairing.value.missing) == ({}, {}, ())
+            assert (one.mirror.table(CHANNELS), one.mirror.secrets, one.mirror.pairing.value.missing) == ({}, {}, ())

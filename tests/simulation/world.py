@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.catalog.keys import Keys
 from dkronpy.history.rules import deleted, keeps
 from dkronpy.leader.commit import operations_of
@@ -43,7 +44,7 @@ from dkronpy.planning.step import Step
 from dkronpy.store.contract import MAX_PARTS, Guard, check_size
 
 SECOND = 1_000_000_000
-_KEYS = Keys("dkron")
+_KEYS = Keys("dkron", FEATURE_KINDS)
 _GUARDS = [Guard(_KEYS.epoch(), 1), Guard(_KEYS.cursor(), 1)]
 """Those of a leader's commits."""
 

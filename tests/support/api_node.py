@@ -18,6 +18,7 @@ import msgspec
 import uvloop
 from aiohttp import web
 
+from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.api.app import build
 from dkronpy.api.context import Services
 from dkronpy.api.definitions import checked_job
@@ -215,7 +216,7 @@ async def api_node(
     ended = history or MemoryHistory()
     await kept.open()
     await ended.open()
-    keys = Keys("dkron")
+    keys = Keys("dkron", FEATURE_KINDS)
     mirror = Mirror(kept, keys)
     config = Settings.model_validate({"server": True, "node_name": NODE, "data_dir": directory, **settings})
     cluster = FakeCluster(config.node_name)

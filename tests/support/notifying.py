@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from types import SimpleNamespace
 from typing import Any
 
 from msgspec.structs import replace
 
-from dkronpy.catalog.mirror import Versioned
+from dkronpy.agent.features import FEATURE_KINDS
+from dkronpy.catalog.alert_kinds import CHANNELS
+from dkronpy.catalog.keys import Keys
+from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.secrets import Unusable
 from dkronpy.config import Settings
 from dkronpy.model.channel import Channel, ChannelRecord
@@ -23,6 +25,7 @@ from dkronpy.notify.message import Message, as_text
 from dkronpy.notify.messenger import Messenger
 from dkronpy.notify.writing import write
 from tests.support.memory_history import MemoryHistory
+from tests.support.memory_store import MemoryStore
 
 SECOND = 1_000_000_000
 MINUTE, HOUR, DAY = 60 * SECOND, 3600 * SECOND, 86400 * SECOND
@@ -30,7 +33,6 @@ NOW = parse_rfc3339("2026-12-20T01:32:00Z")
 """Half past two in Berlin, and two minutes more."""
 DUE = NOW - 2 * MINUTE
 URL = "https://cron.example.com"
-_TABLES = "jobs states executions calendars channels dependents drains silences alarms notifications"
 
 
 class World:
@@ -38,7 +40,7 @@ class World:
 
     def __init__(self, **settings: Any) -> None:
         self.settings = Settings(**{"mail_from": "dkron@example.com", **settings})
-        self.mirror = SimpleNamespace(**{table: {} for table in _TABLES.split()}, outages=set())
+        self.mirror = Mirror(MemoryStore(), Keys("dkron", FEATURE_KINDS))
         self.members: dict[str, Member] = {}
         self.history = MemoryHistory()
         self.history._open = True
@@ -53,7 +55,7 @@ class World:
             take_path=lambda job, since, channel: self.take_path(job, since, channel),
         )
         self.messenger = Messenger(
-            lambda: self.settings, self._gatherer, self.mirror.channels, self._channel, lambda: self.now
+            lambda: self.settings, self._gatherer, self.mirror.table(CHANNELS), self._channel, lambda: self.now
         )
 
     async def facts(self, about: Notification, url: str = "", *, separate: bool = False) -> Facts:
@@ -90,7 +92,7 @@ class World:
 
     def channel(self, name: str, **fields: Any) -> None:
         self.channels[name] = validated(Channel, fields)
-        self.mirror.channels[name] = Versioned(ChannelRecord(self.channels[name]), 1)
+        self.mirror.table(CHANNELS)[name] = Versioned(ChannelRecord(self.channels[name]), 1)
 
     def job(self, name: str, **fields: Any) -> Job:
         """Add a job, or a new revision of it."""

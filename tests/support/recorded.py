@@ -7,6 +7,7 @@ import random
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 
+from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.backup.file import FORMAT, Header, Line, Run, Value
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.history.contract import Retention
@@ -103,7 +104,7 @@ def _event(world: World, rng: random.Random, name: str) -> None:
 
 def backup_of(world: World) -> Iterator[Line]:
     """Yield the lines of a backup of the cluster."""
-    keys, store = Keys(""), world.store
+    keys, store = Keys("", FEATURE_KINDS), world.store
     values: dict[str, object] = {keys.cursor(): store.cursor, keys.pause(): store.pause}
     values |= {keys.job(name): job.storable for name, job in store.jobs.items()}
     values |= {keys.edit(name, edit.since): edit.storable for name, edits in store.edits.items() for edit in edits}

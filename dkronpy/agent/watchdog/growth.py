@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from dkronpy.agent.watchdog.alarms import WITHIN, Fault, multiplied_jobs
+from dkronpy.catalog.alert_kinds import GROWTH
 from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.mirror import Change, Mirror
 from dkronpy.config import Backend
@@ -61,7 +62,7 @@ class GrowthWatcher:
 
     def start(self) -> None:
         """Begin to watch. The mirror must be loaded."""
-        self._mirror.subscribe(self._changed, self._mirror.keys.growth, self._mirror.keys.job)
+        self._mirror.subscribe(self._changed, GROWTH, self._mirror.keys.job)
         if self._alone_before and is_alone(self._nodes()):
             self._count_all()
 
@@ -95,7 +96,7 @@ class GrowthWatcher:
 
     @property
     def _growth(self) -> Growth | None:
-        stored = self._mirror.get(self._mirror.keys.growth, None)
+        stored = self._mirror.get(GROWTH, None)
         return None if stored is None else stored.value
 
     def _count_all(self) -> None:

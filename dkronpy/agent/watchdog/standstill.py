@@ -16,6 +16,7 @@ from typing import Final
 import msgspec
 
 from dkronpy.agent.watchdog.alarms import Fault
+from dkronpy.catalog.alert_kinds import CHANNELS
 from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.model.notification import Alarm, Notification, Outage, Problem, Subject
@@ -156,7 +157,7 @@ class StandstillReporter:
 
     async def _tell(self, standstill: Standstill) -> None:
         """Send the message to every channel that has not got it yet."""
-        channels = {name: record.value.channel for name, record in self._mirror.channels.items()}
+        channels = {name: record.value.channel for name, record in self._mirror.table(CHANNELS).items()}
         wanted = set(cluster_recipients(channels, urgent=True)) - self._sent - self._rejected
         now, fault = self._now(), standstill.fault
         outage = Outage(Problem.FAULT, self._since, now, detail=fault.text, title=fault.title)

@@ -34,6 +34,7 @@ from dkronpy.agent.watchdog.inquiry import Inquiry
 from dkronpy.agent.watchdog.node_faults import KINDS, node_faults, wrong_clocks
 from dkronpy.agent.watchdog.overdue_fires import LATE, OverdueFires
 from dkronpy.agent.watchdog.standstill import Standstill, StandstillReporter
+from dkronpy.catalog.alert_kinds import CHANNELS, NOTIFICATIONS, SILENCES
 from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.moves import moving_jobs
@@ -261,8 +262,10 @@ class Watchdog:
         faults |= switch_faults(moving_jobs(mirror))
         if around.leading() and (twice := around.running_twice()):
             faults["twice"] = doubled_jobs(twice)
-        changed = {name: record.value.since for name, record in mirror.channels.items()}
-        faults |= failing_channels((stored.value for stored in mirror.notifications.values()), changed, around.now())
+        changed = {name: record.value.since for name, record in mirror.table(CHANNELS).items()}
+        faults |= failing_channels(
+            (stored.value for stored in mirror.table(NOTIFICATIONS).values()), changed, around.now()
+        )
         faults |= self._growth.faults()
         recently = time.monotonic() - CALLED
         faults |= {f"server/{name}": cut_off(name) for name, at in self._standstill.cut_off.items() if at > recently}
@@ -305,7 +308,7 @@ class Watchdog:
         told = {node: faults for node, faults in self._around.inquiry.faults().items() if faults}
         for node, faults in (*wrong_clocks(self._around.offsets()).items(), *self._failed_starts(told).items()):
             told[node] = {**told.get(node, {}), **faults}
-        silences = [one.value for one in mirror.silences.values() if silent_until(one.value, now) is not None]
+        silences = [one.value for one in mirror.table(SILENCES).values() if silent_until(one.value, now) is not None]
         general = [silence for silence in silences if silence.nodes and not silence.channels]
         silenced = {node for node in told if any(silence.covers("", (node,), "") for silence in general)}
         return node_faults(told, mirror.open_alarms, silenced)

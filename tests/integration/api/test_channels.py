@@ -10,6 +10,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.api.channels import channel_faults
+from dkronpy.catalog.alert_kinds import CHANNELS
 from dkronpy.catalog.secrets import Unusable
 from dkronpy.model.options import Description, Option, OptionType
 from dkronpy.model.processors import NOTIFIERS
@@ -71,7 +72,7 @@ async def test_no_answer_and_no_record_has_a_secret(
     async with api.get("/v1/channels/ops") as response:
         text = await response.text()
         shown = await response.json()
-    entry = await node.store.get(node.keys.channel("ops"))
+    entry = await node.store.get(node.keys.of(CHANNELS)("ops"))
     assert entry is not None
     for secret in ("hunter2", "T0KEN"):
         assert secret not in text
@@ -134,7 +135,7 @@ async def test_secret_options_of_a_notifier(node: ApiNode, api: TestClient) -> N
     made = await put(api, "ops", 201, notifier="room", notifier_config={"room": "ops", "token": "T0KEN"})
     assert (made["type"], made["target"], made["fault"]) == ("notifier", "room", "")
     assert (made["notifier_config"], made["secrets"]) == ({"room": "ops"}, ["notifier_config.token"])
-    assert b"T0KEN" not in msgspec.json.encode(node.mirror.channels["ops"].value)
+    assert b"T0KEN" not in msgspec.json.encode(node.mirror.table(CHANNELS)["ops"].value)
     assert (await put(api, "ops", **{**made, "limit": 5}))["changed_secrets"] == []
     assert opened(node, "ops")["notifier_config"] == {"room": "ops", "token": "T0KEN"}
     said = await put(api, "ops", 400, notifier="room", notifier_config={"room": "elsewhere"})
@@ -173,13 +174,13 @@ async def test_a_server_without_the_notifier_says_so(node: ApiNode, api: TestCli
 async def test_a_dry_run_compares_secrets_and_writes_nothing(node: ApiNode, api: TestClient) -> None:
     made = await put(api, "ops", 200, "?dry_run=true", webhook=HOOK)
     assert made["changed_secrets"] == ["webhook.url", "webhook.headers"]
-    assert not node.mirror.channels
+    assert not node.mirror.table(CHANNELS)
     await put(api, "ops", 201, webhook=HOOK)
-    record = node.mirror.channels["ops"]
+    record = node.mirror.table(CHANNELS)["ops"]
     assert (await put(api, "ops", 200, "?dry_run", webhook=HOOK))["changed_secrets"] == []
     other = HOOK | {"url": "https://hooks.example.com/other"}
     assert (await put(api, "ops", 200, "?dry_run", webhook=other))["changed_secrets"] == ["webhook.url"]
-    assert node.mirror.channels["ops"] == record
+    assert node.mirror.table(CHANNELS)["ops"] == record
 
 
 async def test_keys_are_replaced(node: ApiNode, api: TestClient) -> None:
@@ -187,11 +188,11 @@ async def test_keys_are_replaced(node: ApiNode, api: TestClient) -> None:
     node.store_keys.insert(0, b"2" * 32)
     assert opened(node, "ops")["mail"]["password"] == "hunter2"
     await node.catalog.channels.seal_again()
-    record = node.mirror.channels["ops"]
+    record = node.mirror.table(CHANNELS)["ops"]
     del node.store_keys[1]
     assert opened(node, "ops")["mail"]["password"] == "hunter2"
     await node.catalog.channels.seal_again()
-    assert node.mirror.channels["ops"] == record
+    assert node.mirror.table(CHANNELS)["ops"] == record
 
     node.store_keys[0] = b"3" * 32
     with pytest.raises(Unusable, match="--encrypt"):
@@ -291,7 +292,9 @@ async def test_a_channel_that_nothing_uses_says_so(api: TestClient) -> None:
 
 async def test_a_web_hook_has_a_template(node: ApiNode, api: TestClient) -> None:
     for body in ('{"text": "{{title}}", "jobs": {{jobs|json}}}', "Dkron: {{title}}\n{{text}}"):
-        await put(api, "ops", 201 if not node.mirror.channels else 200, webhook={"url": "http://a/", "body": body})
+        await put(
+            api, "ops", 201 if not node.mirror.table(CHANNELS) else 200, webhook={"url": "http://a/", "body": body}
+        )
         assert opened(node, "ops")["webhook"]["body"] == body
 
 

@@ -10,6 +10,7 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.catalog.comparisons import Comparisons
 from dkronpy.catalog.keys import encode
+from dkronpy.catalog.migration_kinds import COMPARISONS, MOVES
 from dkronpy.model.execution import Execution, Obstacle, Reason, State
 from dkronpy.model.moving import Counterpart, Observation, OldRun, OldScheduler
 from dkronpy.model.records import Cursor, Sweep
@@ -154,11 +155,11 @@ async def test_the_record_goes_with_the_job_or_its_counterpart(api: TestClient, 
     await shadow(api, node)
     await decide(node, NOW + MINUTE, skipped(FIRST))
     await node.catalog.comparisons.add([seen([FIRST], NOW + MINUTE)])
-    assert await node.store.get(node.keys.comparison("a")) is not None
+    assert await node.store.get(node.keys.of(COMPARISONS)("a")) is not None
     async with api.delete(path) as response:
         assert response.status < 300
     await node.catalog.comparisons.add([seen([FIRST], NOW + MINUTE)])
-    assert await node.store.get(node.keys.comparison("a")) is None
+    assert await node.store.get(node.keys.of(COMPARISONS)("a")) is None
 
 
 async def test_another_counterpart_begins_anew(api: TestClient, node: ApiNode) -> None:
@@ -245,7 +246,9 @@ async def taken(api: TestClient, node: ApiNode) -> None:
     await create(api, "a", schedule="* * * * *", timezone="UTC")
     await node.state("a", adopted=node.mirror.jobs["a"].value.since)
     await node.catalog.moves.link("a", CRON, by="anna")
-    await node.write(Put(node.keys.move("a"), encode(msgspec.structs.replace(node.mirror.moves["a"].value, cut=NOW))))
+    await node.write(
+        Put(node.keys.of(MOVES)("a"), encode(msgspec.structs.replace(node.mirror.table(MOVES)["a"].value, cut=NOW)))
+    )
 
 
 async def runs_twice(node: ApiNode, fires: int, there: list[int], **fields: Any) -> bool:

@@ -8,6 +8,7 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient
 
+from dkronpy.catalog.alert_kinds import ALARMS, NOTIFICATIONS
 from dkronpy.catalog.keys import encode
 from dkronpy.history.contract import HistoryError
 from dkronpy.model.execution import Execution, Reason, State, Trigger
@@ -217,7 +218,7 @@ async def test_events_for_changes_by_users(node: ApiNode, api: TestClient) -> No
         assert (await anext(stream))[:2] == ("calendar", {"change": "deleted", "name": "grün"})
         await api.put("/v1/channels/ops", json={"mail": "ops@example.com"})
         assert (await anext(stream))[:2] == ("channel", {"change": "created", "name": "ops"})
-        await node.write(Put(node.keys.notification("7"), encode(Notification("ops", NOW, ()))))
+        await node.write(Put(node.keys.of(NOTIFICATIONS)("7"), encode(Notification("ops", NOW, ()))))
         assert (await anext(stream))[:2] == ("notification", {"change": "created", "id": "7"})
 
 
@@ -253,8 +254,8 @@ async def test_reports_alarms_and_outages(node: ApiNode, api: TestClient) -> Non
     assert (await (await api.get("/v1/overview")).json())["alarms"] == []
     assert not {"alarms", "jobs_in_outage"} & (await (await api.get("/health")).json()).keys()
     await node.write(
-        Put(node.keys.alarm("disk-n1"), encode(Alarm("The disk of n1 is full.", SEEN, "n1"))),
-        Put(node.keys.alarm("node-n2"), encode(Alarm("The node n2 is gone.", SEEN, "n1", ended=SEEN + 1))),
+        Put(node.keys.of(ALARMS)("disk-n1"), encode(Alarm("The disk of n1 is full.", SEEN, "n1"))),
+        Put(node.keys.of(ALARMS)("node-n2"), encode(Alarm("The node n2 is gone.", SEEN, "n1", ended=SEEN + 1))),
     )
     await create(api, "job1")
     await create(api, "job2")

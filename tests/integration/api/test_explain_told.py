@@ -9,6 +9,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 from msgspec.structs import replace
 
+from dkronpy.catalog.alert_kinds import NOTIFICATIONS
 from dkronpy.catalog.keys import encode
 from dkronpy.model.execution import Execution, Reason, State
 from dkronpy.model.notification import Flapping, Notification, Occasion, Outage, Problem, Subject
@@ -52,7 +53,7 @@ class Story:
 
     async def message(self, minute: int, subject: Subject = FIRST, to: str = "ops", **fields: Any) -> None:
         notification = Notification(to, at(minute), (subject,), **(fields or {"ended": at(minute)}))
-        await self.node.write(Put(self.node.keys.notification(f"{at(minute)}"), encode(notification)))
+        await self.node.write(Put(self.node.keys.of(NOTIFICATIONS)(f"{at(minute)}"), encode(notification)))
 
     async def told(self, minute: int = 0) -> str:
         receivers = (await explain(self.api, rfc3339(at(minute))))["told"]["receivers"]

@@ -11,6 +11,7 @@ import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
 from dkronpy.api import period
+from dkronpy.catalog.alert_kinds import ALARMS, NOTIFICATIONS
 from dkronpy.catalog.keys import encode
 from dkronpy.model.execution import Execution, Reason, State
 from dkronpy.model.notification import Alarm, Notification, Outage, Problem, Subject
@@ -89,7 +90,7 @@ async def fill(node: ApiNode, api: TestClient, jobs: tuple[str, ...]) -> None:
     for id, about in (("1", subjects), ("2", subjects[1:]), ("3", subjects[:1]), ("4", subjects[1:])):
         if about:
             notification = Notification("ops", NOW, tuple(about), more=3 if len(jobs) > len(MINE) else 0)
-            await node.write(Put(node.keys.notification(id), encode(notification)))
+            await node.write(Put(node.keys.of(NOTIFICATIONS)(id), encode(notification)))
 
 
 def paths() -> Iterator[str]:
@@ -223,6 +224,6 @@ async def test_the_overview_counts_runs_that_end_now(shared: SignedIn, mine: Per
 
 async def test_alarms_name_no_jobs_to_those_who_do_not_see_all(shared: SignedIn, mine: Person) -> None:
     alarm = Alarm("node1 does not start all jobs. These were due: b-secret. Restart it.", NOW, NODE)
-    await shared.node.write(Put(shared.node.keys.alarm("scheduling"), encode(alarm)))
+    await shared.node.write(Put(shared.node.keys.of(ALARMS)("scheduling"), encode(alarm)))
     texts = [(await answered(person, "overview"))[2]["alarms"][0]["text"] for person in (mine, shared.admin)]
     assert texts == ["node1 does not start all jobs.", alarm.text]

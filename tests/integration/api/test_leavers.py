@@ -16,6 +16,7 @@ from dkronpy.api.app import UPKEEP
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.secrets import Sealing
 from dkronpy.catalog.standby import bulletin
+from dkronpy.catalog.standby_kinds import PAIRING
 from dkronpy.config import Scope, Token
 from dkronpy.model.standby import Inquiry, Pairing, Stance
 from dkronpy.standby.copier import Copier
@@ -238,7 +239,7 @@ async def test_a_standby_keeps_the_verdict_of_the_cluster_that_knows_the_owners(
         assert west.mirror.pairing is not None
         copier = Copier(west.store, west.mirror, west.catalog.now, Sealing(list))
         assert await copier.copy(whole, west.mirror.pairing) is not None
-        await west.write(Delete(west.keys.pairing()))
+        await west.write(Delete(west.keys.of(PAIRING)()))
         promoted = SignedIn(west, api)
         await promoted.token("ci", "viewer")
         await west.app[UPKEEP].settle()

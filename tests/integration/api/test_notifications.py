@@ -7,6 +7,7 @@ from typing import Any
 from aiohttp.test_utils import TestClient
 from msgspec.structs import replace
 
+from dkronpy.catalog.alert_kinds import NOTIFICATIONS
 from dkronpy.catalog.keys import encode
 from dkronpy.model.notification import Flapping, Notification, Occasion, Outage, Problem, Subject
 from dkronpy.store.contract import Put
@@ -18,7 +19,7 @@ OUTAGE = Outage(Problem.FAILED, NOW, NOW, cause="db9 can't be reached")
 
 
 async def put(node: ApiNode, *subjects: Subject, **fields: Any) -> None:
-    await node.write(Put(node.keys.notification("7"), encode(Notification("ops", NOW, subjects, **fields))))
+    await node.write(Put(node.keys.of(NOTIFICATIONS)("7"), encode(Notification("ops", NOW, subjects, **fields))))
 
 
 async def shown(api: TestClient) -> dict[str, Any]:

@@ -13,6 +13,7 @@ import pytest
 from msgspec.structs import replace
 
 from dkronpy.api.events import NAMES
+from dkronpy.catalog.alert_kinds import ALARMS, NOTIFICATIONS
 from dkronpy.catalog.keys import encode
 from dkronpy.model.execution import Execution, Reason, State
 from dkronpy.model.notification import Alarm, Notification, Outage, Problem, Subject
@@ -111,8 +112,8 @@ async def change_hidden_things(node: ApiNode) -> None:
     fires = (NOW - 3600 * SECOND,)
     await node.write(
         Put(node.keys.backfill("a-quokka"), encode(Backfill(NOW, "bilby", 1, NOW, BackfillPolicy.ALL, 1, fires))),
-        Put(node.keys.notification("7"), encode(Notification("ops", NOW, (Subject("a-quokka", outage),)))),
-        Put(node.keys.alarm("late"), encode(Alarm("Jobs are late. One of them is a-quokka.", NOW, NODE))),
+        Put(node.keys.of(NOTIFICATIONS)("7"), encode(Notification("ops", NOW, (Subject("a-quokka", outage),)))),
+        Put(node.keys.of(ALARMS)("late"), encode(Alarm("Jobs are late. One of them is a-quokka.", NOW, NODE))),
     )
 
 
@@ -178,7 +179,7 @@ async def test_events_tell_nothing_either(node: ApiNode, signed_in: SignedIn, vi
     async with viewer.get(f"/v1/events?only={names}") as response:
         stream = events(response)
         assert (await anext(stream))[0] == "ready"
-        await node.write(Delete(node.keys.run("a-quokka", NOW)), Delete(node.keys.notification("7")))
+        await node.write(Delete(node.keys.run("a-quokka", NOW)), Delete(node.keys.of(NOTIFICATIONS)("7")))
         await change_hidden_things(node)
         for method, path in (("POST", "a-quokka/toggle"), ("POST", "a-quokka/run"), ("DELETE", "a-quokka")):
             assert (await signed_in.admin.request(method, f"/v1/jobs/{path}")).status == 200

@@ -8,6 +8,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.api import period
+from dkronpy.catalog.alert_kinds import ALARMS
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import encode
 from dkronpy.model.notification import Alarm, Outage, Problem
@@ -107,5 +108,5 @@ async def test_rows_do_not_need_the_store(node: ApiNode, api: TestClient, monkey
 
 async def test_alarms_name_the_node_whose_silences_cover_them(node: ApiNode, api: TestClient) -> None:
     nodes = {"disk/n1": "n1", "channel/ops": "", "history": ""}
-    await node.write(*(Put(node.keys.alarm(name), encode(Alarm("It is broken.", NOW, "n1"))) for name in nodes))
+    await node.write(*(Put(node.keys.of(ALARMS)(name), encode(Alarm("It is broken.", NOW, "n1"))) for name in nodes))
     assert {alarm["name"]: alarm["node"] for alarm in (await read(api, "/v1/overview"))["alarms"]} == nodes

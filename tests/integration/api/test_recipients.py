@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
+from dkronpy.catalog.alert_kinds import CHANNELS
 from dkronpy.catalog.keys import encode
 from dkronpy.store.contract import Put
 from tests.integration.api.conftest import create, problem
@@ -132,8 +133,8 @@ async def test_what_the_settings_send_after_every_run(node: ApiNode, api: TestCl
 async def test_a_channel_that_cannot_be_used_says_why(node: ApiNode, api: TestClient) -> None:
     async with api.put("/v1/channels/ops", json={"webhook": "https://example.com/x", "default": True}) as response:
         assert response.status == 201
-    record = node.mirror.channels["ops"].value
+    record = node.mirror.table(CHANNELS)["ops"].value
     node.store_keys[:] = [b"n" * 32]
-    await node.write(Put(node.keys.channel("ops"), encode(record)))
+    await node.write(Put(node.keys.of(CHANNELS)("ops"), encode(record)))
     await create(api, "a")
     assert "does not have the key" in (await told(api, "a"))["recipients"][0]["fault"]

@@ -9,6 +9,7 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient
 
+from dkronpy.catalog.alert_kinds import NOTIFICATIONS
 from dkronpy.catalog.keys import encode
 from dkronpy.model.execution import Execution, Origin, ParentRun, Reason, State
 from dkronpy.model.notification import Notification, Outage, Problem, Subject
@@ -68,7 +69,7 @@ async def test_answers_name_runs_by_number_and_as_text(node: ApiNode, api: TestC
 async def test_notifications_name_the_runs_that_failed(node: ApiNode, api: TestClient) -> None:
     failed = Subject("job1", Outage(Problem.FAILED, NOW, NOW, group=NOW - 5, last=NOW - 3))
     fault = Subject("disk", Outage(Problem.FAULT, NOW, NOW))
-    await node.write(Put(node.keys.notification("7"), encode(Notification("ops", NOW, (failed, fault)))))
+    await node.write(Put(node.keys.of(NOTIFICATIONS)("7"), encode(Notification("ops", NOW, (failed, fault)))))
     (found,) = await listed(api, "/v1/notifications")
     named = [(subject["run_id"], subject["last_run_id"]) for subject in found["subjects"]]
     assert named == [(str(NOW - 5), str(NOW - 3)), ("", "")]
@@ -77,7 +78,7 @@ async def test_notifications_name_the_runs_that_failed(node: ApiNode, api: TestC
 async def test_notifications_of_a_period(node: ApiNode, api: TestClient) -> None:
     for n in range(4):
         notification = Notification("ops", NOW + n * SECOND, (Subject("job1", Outage(Problem.FAILED, NOW, NOW)),))
-        await node.write(Put(node.keys.notification(str(n)), encode(notification)))
+        await node.write(Put(node.keys.of(NOTIFICATIONS)(str(n)), encode(notification)))
     period = f"since={rfc3339(NOW + SECOND)}&until={rfc3339(NOW + 2 * SECOND)}"
     assert [one["id"] for one in await listed(api, f"/v1/notifications?{period}")] == ["2", "1"]
     assert await problem(await api.get("/v1/notifications?since=soon"), 400, "since")

@@ -9,6 +9,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.catalog import silences
+from dkronpy.catalog.alert_kinds import SILENCES
 from dkronpy.model.notification import Flapping, Outage, Problem
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import DAY, HOUR, MINUTE
@@ -141,7 +142,7 @@ async def test_when_a_success_ends_it(node: ApiNode, api: TestClient, body: Any,
 async def test_errors_name_the_field(node: ApiNode, api: TestClient, body: Any, field: str, words: str) -> None:
     await create(api)
     assert words in await problem(await api.post("/v1/silences", json=body), 400, field)
-    assert not node.mirror.silences
+    assert not node.mirror.table(SILENCES)
 
 
 async def test_the_number_of_silences_is_limited(api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -234,7 +235,7 @@ async def test_of_those_who_take_a_failure_at_once_one_has_it(node: ApiNode, api
     await node.state("job1", flapping=Flapping(NOW - DAY, 3))
     responses = await asyncio.gather(*(api.post("/v1/jobs/job1/acknowledgement") for _ in range(5)))
     assert {response.status for response in responses} == {201}
-    assert len(node.mirror.silences) == 1
+    assert len(node.mirror.table(SILENCES)) == 1
 
 
 async def test_a_new_job_does_not_inherit_the_silences_of_a_deleted_one(node: ApiNode, api: TestClient) -> None:

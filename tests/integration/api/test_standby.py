@@ -14,8 +14,10 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
+from dkronpy.catalog.dashboard_kinds import VIEWS
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.secrets import Sealing
+from dkronpy.catalog.standby_kinds import DELETIONS
 from dkronpy.config import Scope, Token
 from dkronpy.model.access import Level, Role
 from dkronpy.model.job import Job, JobState, JobStatus
@@ -236,10 +238,10 @@ async def test_a_deletion_is_forgotten_if_the_other_cluster_is_restored(regions:
     _, view = await east.catalog.views.put("a", "#/jobs", by="ann")
     await east.catalog.views.delete("a", by="ann")
     await regions.copy()
-    await east.write(Delete(east.keys.deletion("views/a")), Put(east.keys.view("a"), encode(view)))
+    await east.write(Delete(east.keys.of(DELETIONS)("views/a")), Put(east.keys.of(VIEWS)("a"), encode(view)))
     regions.copier.revision = 0
     await regions.copy()
-    assert ([*regions.west.mirror.views], records(regions.west, "deletions")) == (["a"], {})
+    assert ([*regions.west.mirror.table(VIEWS)], records(regions.west, "deletions")) == (["a"], {})
 
 
 async def test_a_backfill_can_be_cancelled_on_a_standby(regions: Regions) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from aiohttp.test_utils import TestClient
 
+from dkronpy.catalog.alert_kinds import SILENCES
 from dkronpy.model.notification import Flapping, Outage, Problem
 from dkronpy.model.units import DAY, HOUR, MINUTE
 from tests.integration.api.conftest import NOW, recorded
@@ -31,7 +32,7 @@ async def page(api: TestClient, path: str, status: int = 200, form: dict[str, st
 
 
 def takers(node: ApiNode) -> list[str]:
-    return [stored.value.by for stored in node.mirror.silences.values()]
+    return [stored.value.by for stored in node.mirror.table(SILENCES).values()]
 
 
 async def test_only_the_button_takes_the_failure(node: ApiNode, api: TestClient, path: str) -> None:

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 
 from dkronpy.catalog import silences
+from dkronpy.catalog.alert_kinds import ALARMS
 from dkronpy.catalog.keys import encode
 from dkronpy.model.member import Member
 from dkronpy.model.notification import Alarm
@@ -195,7 +196,9 @@ async def test_no_answer_names_them(signed_in: SignedIn, ann: Person, path: str)
     ):
         assert (await signed_in.admin.post("/v1/silences", json={**fields, "for": "1h"})).status == 201
     alarms = {"disk/b-host": "A disk is full.", "channel/b-pager": "It fails.", "disk": "b-host is full."}
-    await node.write(*(Put(node.keys.alarm(name), encode(Alarm(text, NOW, NODE))) for name, text in alarms.items()))
+    await node.write(
+        *(Put(node.keys.of(ALARMS)(name), encode(Alarm(text, NOW, NODE))) for name, text in alarms.items())
+    )
     async with ann.get(f"/v1/{path}") as response:
         assert response.status == 200
         text = await response.text()
@@ -206,7 +209,7 @@ async def test_the_overview_has_what_concerns_the_team(signed_in: SignedIn, ann:
     node = signed_in.node
     silence = {"nodes": ["a-host", "b-host"], "for": "1h"}
     assert (await signed_in.admin.post("/v1/silences", json=silence)).status == 201
-    await node.write(Put(node.keys.alarm("disk/a-host"), encode(Alarm("The disk of a-host is full.", NOW, NODE))))
+    await node.write(Put(node.keys.of(ALARMS)("disk/a-host"), encode(Alarm("The disk of a-host is full.", NOW, NODE))))
     overview = await (await ann.get("/v1/overview")).json()
     assert overview["members"]["alive"] == 2
     assert [alarm["name"] for alarm in overview["alarms"]] == ["disk/a-host"]

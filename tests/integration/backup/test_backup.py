@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.backup.file import BackupError, BackupWriter, Line, Run, Value
 from dkronpy.backup.restore import AHEAD, restore
 from dkronpy.backup.take import WHOLE, take
@@ -45,7 +46,7 @@ from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryStore
 from tests.support.stores import STORES
 
-KEYS = Keys("dkron")
+KEYS = Keys("dkron", FEATURE_KINDS)
 SECOND = 1_000_000_000
 T = 1_795_000_000 * SECOND
 """A full second. Every fire up to here is decided."""

@@ -16,6 +16,7 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
+from dkronpy.catalog.dsari_kinds import SOURCES
 from dkronpy.dsari import job_watcher as module
 from dkronpy.dsari.config_files import read
 from dkronpy.dsari.job_watcher import JobWatcher
@@ -230,7 +231,7 @@ async def test_servers_of_the_previous_version_delete_nothing(node: ApiNode, tmp
     one = directory(node, path)
     async with running(one):
         await eventually(lambda: one.report.state is SourceState.APPLIED)
-    record = node.mirror.sources[str(path)].value
+    record = node.mirror.table(SOURCES)[str(path)].value
     merged = read(path)
     plain = hashlib.sha256(f"dsari.json\0{(path / 'dsari.json').stat().st_size}\0".encode())
     plain.update((path / "dsari.json").read_bytes())

@@ -17,6 +17,8 @@ from typing import Any
 
 import pytest
 
+from dkronpy.agent.features import FEATURE_KINDS
+from dkronpy.catalog.dsari_kinds import FILE_MARKS
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import Keys
 from dkronpy.catalog.mirror import Mirror
@@ -92,7 +94,7 @@ class Cluster:
     def __init__(self, directory: Path, stack: AsyncExitStack) -> None:
         self.directory = directory
         self.data = MemoryData()
-        self.keys = Keys("dkron")
+        self.keys = Keys("dkron", FEATURE_KINDS)
         self._stack = stack
 
     async def server(self, name: str, fate: Fate | None = None, *, ahead: int = 0) -> TriggerWatcher:
@@ -365,11 +367,9 @@ async def test_claims_with_impossible_numbers(cluster: Cluster) -> None:
     cluster.write("b")
     await server.scan()
     assert len(cluster.asked) == 2
-    entry = await server._store.get(cluster.keys.file_mark("n1"))
+    entry = await server._store.get(cluster.keys.of(FILE_MARKS)("n1"))
     assert entry is not None
-    assert Keys("").file_mark.decode(entry.value).claim <= time.time_ns(), (
-        "an impossible number must not end up in the mark"
-    )
+    assert FILE_MARKS.decode(entry.value).claim <= time.time_ns(), "an impossible number must not end up in the mark"
 
 
 async def test_it_scans_regularly_and_when_woken(

@@ -8,7 +8,9 @@ from contextlib import AsyncExitStack, asynccontextmanager
 
 import pytest
 
+from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.agent.watchdog.alarms import GONE, OF_LEADER, OVER, AlarmKeeper, Fault
+from dkronpy.catalog.alert_kinds import ALARMS
 from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
@@ -19,7 +21,7 @@ from tests.support.memory_store import Fault as StoreFault
 from tests.support.memory_store import MemoryData, MemoryStore
 
 SECOND = 10**9
-KEYS = Keys("dkron")
+KEYS = Keys("dkron", FEATURE_KINDS)
 FULL = Fault("The disk of s1 is nearly full.", "Free some space.", 30)
 
 
@@ -70,7 +72,7 @@ class World:
 
     @property
     def alarms(self) -> dict[str, Alarm]:
-        return {name: held.value for name, held in self.mirrors["s2"].alarms.items()}
+        return {name: held.value for name, held in self.mirrors["s2"].table(ALARMS).items()}
 
 
 @pytest.fixture
@@ -159,7 +161,7 @@ async def test_knows_that_alarms_cannot_be_written(world: World) -> None:
     world.stores["s1"].fault = lambda guards, operations: None
     await world.pass_time(5, lambda name: faults if name == "s1" else {})
     assert world.keepers["s1"].unwritten is None
-    await world.stores["s1"].commit([], [Delete(KEYS.alarm("disk/s1"))])
+    await world.stores["s1"].commit([], [Delete(KEYS.of(ALARMS)("disk/s1"))])
 
 
 async def test_the_alarm_about_an_agent_outlasts_its_reboot(world: World) -> None:

@@ -57,7 +57,7 @@ class World:
         lead = SimpleNamespace(board=SimpleNamespace(start_failures=self.starts))
         surroundings = Surroundings(
             settings=cast(Any, SimpleNamespace(node_name="s2", data_dir=folder, backend="etcd")),
-            mirror=cast(Any, SimpleNamespace(open_alarms=self.alarms, silences={}, drains={})),
+            mirror=cast(Any, SimpleNamespace(open_alarms=self.alarms, table=lambda _: {}, drains={})),
             history=cast(Any, None),
             metrics=cast(Any, SimpleNamespace(lead=lead)),
             nodes=self.nodes,

@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.agent.watchdog.overdue_fires import LATE, OverdueFires
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
@@ -22,7 +23,7 @@ from tests.support.memory_store import MemoryStore
 
 SECOND = 10**9
 MINUTE = 60 * SECOND
-KEYS = Keys("dkron")
+KEYS = Keys("dkron", FEATURE_KINDS)
 T0 = 1_800_000_000 * SECOND  # 08:00:00 UTC
 FIRE = T0 + 10 * MINUTE
 

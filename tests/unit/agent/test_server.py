@@ -11,6 +11,7 @@ from typing import Any, cast
 
 import pytest
 
+from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.agent.server import Server
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.config import Settings
@@ -22,7 +23,7 @@ from dkronpy.replication.rules import Standing
 from dkronpy.store.contract import Put
 from tests.support.memory_store import MemoryStore
 
-KEYS = Keys("dkron")
+KEYS = Keys("dkron", FEATURE_KINDS)
 
 
 class Waiting:

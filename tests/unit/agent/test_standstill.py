@@ -9,8 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.agent.watchdog.alarms import Fault
 from dkronpy.agent.watchdog.standstill import ALARM, LASTING, OVER, TAKE_OVER, Standstill, StandstillReporter
+from dkronpy.catalog.alert_kinds import ALARMS, CHANNELS
 from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
@@ -21,7 +23,7 @@ from dkronpy.store.contract import Put
 from tests.support.memory_store import MemoryData, MemoryStore
 
 SECOND = 10**9
-KEYS = Keys("dkron")
+KEYS = Keys("dkron", FEATURE_KINDS)
 MINUTE = 60
 DOWN = Standstill(Fault("No job starts: the store can't be read.", "Check the store."))
 
@@ -98,7 +100,7 @@ class World:
 
     @property
     def alarm(self) -> Alarm | None:
-        held = next(iter(self.mirrors.values())).alarms.get(ALARM)
+        held = next(iter(self.mirrors.values())).table(ALARMS).get(ALARM)
         return None if held is None else held.value
 
 
@@ -109,7 +111,7 @@ async def world(tmp_path: Path) -> AsyncGenerator[World]:
         store = MemoryStore(found.data)
         channels = {"ops": Channel(receives=Receives.URGENT), "all": Channel(default=True), "web": Channel()}
         await store.open()
-        await store.commit([], [Put(KEYS.channel(n), encode(ChannelRecord(c))) for n, c in channels.items()])
+        await store.commit([], [Put(KEYS.of(CHANNELS)(n), encode(ChannelRecord(c))) for n, c in channels.items()])
         await store.close()
         for name in ("s1", "s2", "s3"):
             await found.start(name, stack)

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
 
+from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import Keys
 from dkronpy.catalog.mirror import Mirror
@@ -13,7 +14,7 @@ from dkronpy.model.job import Job
 from dkronpy.store.contract import Page
 from tests.support.memory_store import MemoryData, MemoryStore
 
-KEYS = Keys("dkron")
+KEYS = Keys("dkron", FEATURE_KINDS)
 NOW = 1_000
 JOB = Job("a", 0, schedule="@manually", executor="shell", executor_config={"command": "true"})
 

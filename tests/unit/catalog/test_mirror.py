@@ -6,6 +6,7 @@ import asyncio
 
 import pytest
 
+from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import ForeignValue, Mirror
 from dkronpy.model.job import Job
@@ -21,7 +22,7 @@ async def test_rejects_the_keys_of_dkron_1(key: str, value: bytes) -> None:
     await store.open()
     await store.commit([], [Put(f"dkron/{key}", value)])
     with pytest.raises(ForeignValue, match=rf"^dkron/{key} in the store .*keyspace"):
-        await Mirror(store, Keys("dkron")).run()
+        await Mirror(store, Keys("dkron", FEATURE_KINDS)).run()
     await store.close()
 
 
@@ -33,7 +34,7 @@ async def test_the_first_load_does_not_block_other_tasks(monkeypatch: pytest.Mon
     for start in range(0, count, 50):
         names = [f"job-{number}" for number in range(start, start + 50)]
         await store.commit([], [Put(f"dkron/jobs/{name}", encode(Job(name, 1))) for name in names])
-    mirror = Mirror(store, Keys("dkron"))
+    mirror = Mirror(store, Keys("dkron", FEATURE_KINDS))
     loading = asyncio.create_task(mirror.run())
     seen: set[int] = set()
     while not mirror.loaded.is_set():
@@ -51,7 +52,7 @@ def test_a_store_that_is_known_to_be_back_is_loaded_at_once() -> None:
         store = MemoryStore()
         await store.open()
         await store.commit([], [Put("dkron/jobs/obsolete", encode(Job("obsolete", 1)))])
-        mirror = Mirror(store, Keys("dkron"))
+        mirror = Mirror(store, Keys("dkron", FEATURE_KINDS))
         following = asyncio.create_task(mirror.run())
         await mirror.loaded.wait()
         store.cut()

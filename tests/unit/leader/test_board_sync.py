@@ -10,6 +10,7 @@ from contextlib import asynccontextmanager, suppress
 
 import pytest
 
+from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import Keys
 from dkronpy.catalog.mirror import Mirror
@@ -21,7 +22,7 @@ from tests.support.memory_store import MemoryStore
 from tests.support.waiting import eventually
 from tests.unit.leader.test_sessions import leading
 
-KEYS = Keys("test")
+KEYS = Keys("test", FEATURE_KINDS)
 
 
 class BusyStore(MemoryStore):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.election.claims import Deposed
@@ -20,7 +21,7 @@ from tests.support.memory_store import MemoryStore
 )
 async def test_a_replaced_leader_writes_nothing(kind: str, record: object, reason: str) -> None:
     """Either record is enough: a new leader claims its epoch before it moves the cursor."""
-    store, keys, epoch = MemoryStore(), Keys("test"), Epoch(1, "s1", 0)
+    store, keys, epoch = MemoryStore(), Keys("test", FEATURE_KINDS), Epoch(1, "s1", 0)
     await store.open()
     claimed = await store.commit([], [Put(keys.epoch(), encode(epoch))])
     committer = Committer(store, keys, Versioned(epoch, claimed), None, lambda _: None)
@@ -35,7 +36,7 @@ async def test_a_replaced_leader_writes_nothing(kind: str, record: object, reaso
 
 async def test_steps_down_if_the_store_takes_only_smaller_steps_than_planned() -> None:
     """The next leader plans smaller ones. A step that is simply too large is a fault, which must not be hidden."""
-    store, keys = MemoryStore(), Keys("test")
+    store, keys = MemoryStore(), Keys("test", FEATURE_KINDS)
     store.max_parts = 128
     await store.open()
     committer = Committer(store, keys, Versioned(Epoch(1, "s1", 0), 0), None, lambda _: None)

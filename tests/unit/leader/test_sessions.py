@@ -13,6 +13,7 @@ from unittest.mock import patch
 import msgspec
 import pytest
 
+from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import Keys
@@ -124,7 +125,7 @@ async def nobody(id: str, notification: Notification) -> str:
 
 @asynccontextmanager
 async def leading(lost_after: float = 120, send: Send = nobody, **more: Any) -> AsyncGenerator[Bench]:
-    store, keys, history = SlowStore(MemoryData()), Keys("test"), MemoryHistory()
+    store, keys, history = SlowStore(MemoryData()), Keys("test", FEATURE_KINDS), MemoryHistory()
     await store.open()
     await history.open()
     mirror = Mirror(store, keys)

@@ -7,15 +7,17 @@ from types import SimpleNamespace
 
 from msgspec.structs import replace
 
+from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
+from dkronpy.catalog.standby_kinds import PAIRING
 from dkronpy.leader.standby import switch
 from dkronpy.model.records import Epoch
 from dkronpy.model.standby import Pairing
 from dkronpy.store.contract import Put
 from tests.support.memory_store import MemoryStore
 
-KEYS = Keys("dkron")
+KEYS = Keys("dkron", FEATURE_KINDS)
 
 
 async def test_a_switch_goes_on_if_the_mirror_has_the_conflicting_write_already() -> None:
@@ -25,8 +27,8 @@ async def test_a_switch_goes_on_if_the_mirror_has_the_conflicting_write_already(
     watching = asyncio.create_task(mirror.run())
     pairing = Pairing("east", standby=True, pending=True)
     epoch = Put(KEYS.epoch(), encode(Epoch(1, "s1", 0)))
-    await mirror.reached(await store.commit([], [epoch, Put(KEYS.pairing(), encode(pairing))]))
-    rivals = [Put(KEYS.pairing(), encode(replace(pairing, trouble="no answer")))]
+    await mirror.reached(await store.commit([], [epoch, Put(KEYS.of(PAIRING)(), encode(pairing))]))
+    rivals = [Put(KEYS.of(PAIRING)(), encode(replace(pairing, trouble="no answer")))]
 
     async def commit(guards, operations) -> int:
         if rivals:

@@ -17,7 +17,9 @@ import yaml
 from aiohttp.test_utils import make_mocked_request
 from prometheus_client.parser import text_string_to_metric_families
 
+from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.api.monitoring import MetricsRoutes
+from dkronpy.catalog.alert_kinds import ALARMS, SILENCES
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.exporter import Exporter
@@ -71,18 +73,18 @@ def leading(**options: Any) -> Metrics:
     metrics.registry.register(StoreGauges(lambda: ClusterView(member("s1")), 1 << 30, lambda: T0))
     metrics.registry.register(CertificateGauge("rpc", lambda: {"node": 5e6}))
     metrics.registry.register(CertificateGauge("http", lambda: {"server": 5e6}))
-    keys = Keys("dkron")
+    keys = Keys("dkron", FEATURE_KINDS)
     mirror = Mirror(MemoryStore(), keys)
     paused = Event(keys.pause(), encode(Pause(T0 - 30 * 10**9)), 1)
     mirror._apply([Event(keys.drain("n1"), encode(Drain(T0 - 60 * 10**9)), 1), paused])
     alarms = {"disk-n1": Alarm("full", T0 - 90 * 10**9, "n1"), "clock-n1": Alarm("off", T0 - 10**9, "n1", ended=T0)}
-    mirror._apply([Event(keys.alarm(name), encode(alarm), 1) for name, alarm in alarms.items()])
+    mirror._apply([Event(keys.of(ALARMS)(name), encode(alarm), 1) for name, alarm in alarms.items()])
     failed = Outage(Problem.FAILED, since=T0, due=T0)
     mirror._apply([Event(keys.job(name), encode(job), 1) for name, job in jobs.items()])
     mirror._apply([Event(keys.state("job-1"), encode(JobState(outage=failed)), 1)])
     mirror._apply([Event(keys.state("job-2"), encode(JobState(flapping=Flapping(T0, outages=3))), 1)])
     silences = {"a": Silence(jobs=("job-1",), until=2 * T0), "b": Silence(nodes=("n2",), until=2 * T0)}
-    mirror._apply([Event(keys.silence(id), encode(silence), 1) for id, silence in silences.items()])
+    mirror._apply([Event(keys.of(SILENCES)(id), encode(silence), 1) for id, silence in silences.items()])
     nodes = [Member("n1", "", 1, {}), Member("n2", "", 1, {}, MemberStatus.FAILED)]
     metrics.registry.register(
         ClusterGauges(lambda: metrics.lead is not None, mirror, lambda: nodes, lambda: {"n2": -3.5}, lambda: T0)

@@ -6,6 +6,8 @@ from typing import Any
 
 import pytest
 
+from dkronpy.agent.features import FEATURE_KINDS
+from dkronpy.catalog.alert_kinds import SILENCES
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.metrics import troubles
@@ -26,7 +28,7 @@ FLAPS = Flapping(NOW - HOUR, outages=3, newest=NOW - 30 * MINUTE, failed=NOW - 3
 
 class Cluster:
     def __init__(self) -> None:
-        self.mirror = Mirror(MemoryStore(), Keys("dkron"))
+        self.mirror = Mirror(MemoryStore(), Keys("dkron", FEATURE_KINDS))
 
     def fails(self, name: str, notify: Notify | None = None, flapping: Flapping | None = None, **fields: Any) -> None:
         outage = Outage(**{"problem": Problem.FAILED, "since": SINCE, "due": SINCE, **fields})
@@ -37,7 +39,7 @@ class Cluster:
         self.mirror._apply([Event(keys.job(job.name), encode(job), 1), Event(keys.state(job.name), encode(state), 1)])
 
     def silence(self, **fields: Any) -> None:
-        key = self.mirror.keys.silence(str(len(self.mirror.silences)))
+        key = self.mirror.keys.of(SILENCES)(str(len(self.mirror.table(SILENCES))))
         self.mirror._apply([Event(key, encode(Silence(**{"until": NOW + HOUR, **fields})), 1)])
 
     def gauge(self, name: str) -> dict[str, float]:

@@ -10,6 +10,7 @@ from typing import Any, cast
 import pytest
 
 from dkronpy.catalog.keys import encode
+from dkronpy.catalog.migration_kinds import MOVES
 from dkronpy.model.job import Job
 from dkronpy.model.member import Member
 from dkronpy.model.moving import Counterpart, Findings, Move, Observation, OldScheduler, Question, Switch
@@ -60,7 +61,9 @@ class Scene:
 
     async def move(self, *jobs: Job, counterpart: Counterpart = CRON, switch: Switch | None = None) -> None:
         keys, move = self.node.keys, encode(Move(counterpart, 1, switch))
-        puts = [put for job in jobs for put in (Put(keys.job(job.name), encode(job)), Put(keys.move(job.name), move))]
+        puts = [
+            put for job in jobs for put in (Put(keys.job(job.name), encode(job)), Put(keys.of(MOVES)(job.name), move))
+        ]
         await self.node.write(*puts)
 
     def asked(self, node: str) -> int:
@@ -167,7 +170,7 @@ def test_a_taken_job_is_watched_for_a_while() -> None:
 
 async def test_a_job_is_watched_for_as_long_as_it_runs_twice(scene: Scene) -> None:
     keys = scene.node.keys
-    await scene.node.write(Put(keys.job("a"), encode(Job("a"))), Put(keys.move("a"), encode(Move(CRON, 1, cut=2))))
+    await scene.node.write(Put(keys.job("a"), encode(Job("a"))), Put(keys.of(MOVES)("a"), encode(Move(CRON, 1, cut=2))))
     await scene.observer.refresh()
     assert not scene.questions
     scene.twice = ["a"]

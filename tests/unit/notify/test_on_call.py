@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from dkronpy.catalog.alert_kinds import SILENCES
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.model.dependency import Dependency, Outcome, Parent, Require
 from dkronpy.model.notification import Flapping, Occasion, Problem, Trend
@@ -119,7 +120,7 @@ async def test_occasions(occasion: Occasion, begins: str) -> None:
 
 async def test_a_failure_that_was_taken_while_the_message_waited() -> None:
     world = await broken("x")
-    world.mirror.silences["1"] = Versioned(Silence(jobs=("x",), taken=True, until=NOW + HOUR, by="anna"), 1)
+    world.mirror.table(SILENCES)["1"] = Versioned(Silence(jobs=("x",), taken=True, until=NOW + HOUR, by="anna"), 1)
     about = failed("x", occasion=Occasion.ESCALATED)
     said = await world.text(about)
     assert said.startswith("x failed on db1: no route to db9\n\nIt is taken by anna.\n")

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from dkronpy.catalog.alert_kinds import ALARMS, NOTIFICATIONS
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.model.execution import Reason, State
 from dkronpy.model.notification import Alarm, Flapping, Occasion, Problem, Subject
@@ -141,10 +142,12 @@ async def test_an_alarm_that_ends_while_its_message_waits() -> None:
     assert await world.title(about) == "The node n2 is gone"
     world.node("n2", alive=True)
     assert await world.title(about) == "n2 was gone, but is back"
-    world.mirror.alarms["node/n2"] = Versioned(Alarm(GONE["detail"], about.outage.since, "s1", "n2", ended=NOW), 1)
+    world.mirror.table(ALARMS)["node/n2"] = Versioned(
+        Alarm(GONE["detail"], about.outage.since, "s1", "n2", ended=NOW), 1
+    )
     assert await world.title(about) == "n2 is back"
-    del world.mirror.alarms["node/n2"]
-    world.mirror.notifications["1"] = Versioned(notification(failed("node/n2", **GONE, ended=NOW)), 1)
+    del world.mirror.table(ALARMS)["node/n2"]
+    world.mirror.table(NOTIFICATIONS)["1"] = Versioned(notification(failed("node/n2", **GONE, ended=NOW)), 1)
     assert await world.title(about) == "n2 is back"
     world.node("n2", alive=False)
     assert await world.title(about) == "n2 was back, but is away again"

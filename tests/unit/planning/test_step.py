@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 
+from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.catalog.keys import Keys
 from dkronpy.leader.commit import operations_of
 from dkronpy.model.job import Early, JobState
@@ -19,6 +20,8 @@ def test_states_that_remember_many_early_fires_fill_a_step_sooner() -> None:
     step = Step(1000)
     while step.room(1):
         step.put_state(f"job{len(step.states)}", JobState(early=early))
-    written = sum(len(part.value) for part in operations_of(step, Keys("dkron")) if isinstance(part, Put))
+    written = sum(
+        len(part.value) for part in operations_of(step, Keys("dkron", FEATURE_KINDS)) if isinstance(part, Put)
+    )
     assert len(step.states) > 3
     assert written < MAX_BYTES

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.config import Settings
@@ -30,7 +31,7 @@ def here(tmp_path, rejecting):
     """Return a member without a majority."""
     settings = Settings(server=True, node_name="s1", data_dir=tmp_path, bind_addr="127.0.0.1")
     here = Situation(settings, list, list, time.time_ns, other_keys.OtherKeys(lambda: rejecting))
-    here.mirror = Mirror(here.store, Keys("dkron"))
+    here.mirror = Mirror(here.store, Keys("dkron", FEATURE_KINDS))
     here.membership = Membership(Stage.MEMBER, "c", era="e", addresses={"s2": "old2:6868", "s3": "old3:6868"})
     return here
 
