@@ -12,7 +12,7 @@ from typing import Any, Final
 import msgspec
 
 from dkronpy.model.job import Concurrency, Job
-from dkronpy.model.notification import Notify
+from dkronpy.model.outage import Notify
 from dkronpy.model.units import SECOND, parse_duration
 
 MINUTE, HOUR, DAY = map(parse_duration, ("1m", "1h", "1d"))

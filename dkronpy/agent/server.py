@@ -43,7 +43,7 @@ from dkronpy.gossip.gossip import Gossip
 from dkronpy.history.contract import History, HistoryError
 from dkronpy.importing.crontab_pasted import read_pasted
 from dkronpy.leader.commit import Resources
-from dkronpy.leader.notifier import FailureLog
+from dkronpy.leader.failure_log import FailureLog
 from dkronpy.leader.term import LeaderTerm
 from dkronpy.leader.upkeep import AuditKeeper, index_outputs, output_limit, prune
 from dkronpy.metrics import Metrics

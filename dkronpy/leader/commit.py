@@ -14,7 +14,8 @@ from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.config import Settings
 from dkronpy.election.claims import Deposed
 from dkronpy.history.contract import History
-from dkronpy.leader.notifier import FailureLog, Send
+from dkronpy.leader.failure_log import FailureLog
+from dkronpy.leader.notifier import Send
 from dkronpy.metrics import Metrics
 from dkronpy.model.member import Member
 from dkronpy.model.records import Cursor, Epoch

@@ -25,8 +25,8 @@ from dkronpy.model.channel_services import (
 )
 from dkronpy.model.document import Document, written_fields
 from dkronpy.model.fields import CHOICE, MAX_ENTRIES, GroupName, Key, List, Text, Texts, Value, Values
-from dkronpy.model.notification import Escalation
 from dkronpy.model.options import OptionReader
+from dkronpy.model.outage import Escalation
 from dkronpy.model.processors import NOTIFIERS, Problems
 
 MAX_RULES: Final = 50

@@ -41,8 +41,8 @@ from dkronpy.model.fields import (
 )
 from dkronpy.model.figures import Figures, RunMark
 from dkronpy.model.hidden_options import shown_options
-from dkronpy.model.notification import Flapping, Notify, Outage
 from dkronpy.model.option_texts import options_as_text
+from dkronpy.model.outage import Flapping, Notify, Outage
 from dkronpy.model.parameter import Parameter, faults
 from dkronpy.model.records import BackfillProgress
 from dkronpy.model.retention import Kept

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from typing import Any, Final
 
 from dkronpy.model.fields import MAX_NAME, check_name
-from dkronpy.model.notification import OWNER
+from dkronpy.model.outage import OWNER
 
 # ---- Turns names from other systems into names of jobs.
 

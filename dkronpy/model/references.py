@@ -6,7 +6,7 @@ from typing import Final, Literal, NamedTuple
 
 from dkronpy.model.credentials import used_by
 from dkronpy.model.job import Job
-from dkronpy.model.notification import OWNER
+from dkronpy.model.outage import OWNER
 
 
 class Reference(NamedTuple):

@@ -6,7 +6,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from dkronpy.model.notification import Occasion, Trend
+from dkronpy.model.outage import Occasion, Trend
 
 Receiver: TypeAlias = tuple[str, str]
 """A channel, and the mail address if the channel is `owner`."""
@@ -57,11 +57,3 @@ class Pace(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     trend: Trend | None = None
     noticed: int = 0
     """When that trend was noticed."""
-
-
-class Absences(msgspec.Struct, frozen=True, gc=False):
-    """How long a node's latest short absences `took`, oldest first, and when it `returned` from the last one. Only
-    release 0.3.0 uses this, but its stores and backups must still open."""
-
-    took: tuple[int, ...]
-    returned: int

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from dkronpy.model.execution import BY_HAND, Execution, Reason, State, Trigger
 from dkronpy.model.figures import RunMark
 from dkronpy.model.job import Job, JobState, JobStatus
-from dkronpy.model.notification import SLOW, Event, Outage, Problem
+from dkronpy.model.outage import SLOW, Event, Outage, Problem
 from dkronpy.model.told import Told
 from dkronpy.model.units import SECOND, whole_seconds
 from dkronpy.planning.board import Board

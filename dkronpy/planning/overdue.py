@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.job import Job, JobState, last_of
-from dkronpy.model.notification import Problem
+from dkronpy.model.outage import Problem
 from dkronpy.model.units import DAY, SECOND, format_duration, whole_seconds
 from dkronpy.planning.board import Board
 from dkronpy.planning.counters import KNOWN

@@ -12,8 +12,8 @@ from dkronpy.model.execution import Execution, Reason, State
 from dkronpy.model.explanation import REPLACED
 from dkronpy.model.job import Job, JobState, JobStatus, RetryTarget
 from dkronpy.model.member import Member
-from dkronpy.model.notification import Problem
 from dkronpy.model.order import Ended, Inventory, Key
+from dkronpy.model.outage import Problem
 from dkronpy.planning.board import STARTED_DELAY, Board
 from dkronpy.planning.clock_correction import TOLERANCE
 from dkronpy.planning.counters import counted

@@ -9,7 +9,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from dkronpy.model.job import JobState, JobStatus, Leftovers
-from dkronpy.model.notification import Problem
+from dkronpy.model.outage import Problem
 from dkronpy.model.standby import with_shared
 from dkronpy.planning.board import Board
 from dkronpy.planning.counters import added

@@ -22,8 +22,8 @@ from dkronpy.config import Settings
 from dkronpy.election.claims import claim
 from dkronpy.leader.clock_correction import ClockCorrection
 from dkronpy.leader.commit import Resources
+from dkronpy.leader.failure_log import FailureLog
 from dkronpy.leader.leader import Leader
-from dkronpy.leader.notifier import FailureLog
 from dkronpy.leader.term import take_over
 from dkronpy.metrics import Metrics
 from dkronpy.model.execution import State

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from dkronpy.model.calendar import Blackout
-from dkronpy.model.notification import Problem
+from dkronpy.model.outage import Problem
 from dkronpy.model.units import MINUTE
 from tests.simulation.test_on_call import OnCall
 

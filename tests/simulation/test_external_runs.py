@@ -12,7 +12,7 @@ import pytest
 from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.external_runs import HostReport
 from dkronpy.model.job import Job, JobStatus
-from dkronpy.model.notification import Problem
+from dkronpy.model.outage import Problem
 from dkronpy.model.units import SECOND
 from tests.conftest import seeds
 from tests.simulation.test_scheduling import owed, run

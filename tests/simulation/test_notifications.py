@@ -10,7 +10,7 @@ import pytest
 from dkronpy.model.calendar import Blackout
 from dkronpy.model.channel import Rule
 from dkronpy.model.job import Concurrency, Job, JobStatus
-from dkronpy.model.notification import Event, Notify, Problem
+from dkronpy.model.outage import Event, Notify, Problem
 from dkronpy.model.units import HOUR, MINUTE, SECOND
 from tests.conftest import seeds
 from tests.simulation.watched import Watched

@@ -11,8 +11,9 @@ import pytest
 from dkronpy.model.calendar import Blackout
 from dkronpy.model.execution import State
 from dkronpy.model.job import Catchup, CatchupPolicy, Job
-from dkronpy.model.notification import Escalation, Notify, Occasion, Subject, Urgency
+from dkronpy.model.notification import Subject
 from dkronpy.model.order import Ended
+from dkronpy.model.outage import Escalation, Notify, Occasion, Urgency
 from dkronpy.model.told import Told
 from dkronpy.model.units import DAY, HOUR, MINUTE, SECOND
 from tests.conftest import seeds

@@ -9,7 +9,7 @@ import pytest
 from dkronpy.model.execution import Reason, State
 from dkronpy.model.job import Job, JobStatus, Retry, RetryTarget
 from dkronpy.model.limits import NO_LIMITS, Limits
-from dkronpy.model.notification import Problem
+from dkronpy.model.outage import Problem
 from dkronpy.model.units import SECOND
 from dkronpy.planning.node_limits import MEETING
 from dkronpy.planning.step import Step

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from dkronpy.model.execution import Execution, Obstacle, Reason, State, Trigger
 from dkronpy.model.job import Catchup, Concurrency, Job, JobState
-from dkronpy.model.notification import Problem
+from dkronpy.model.outage import Problem
 from tests.conftest import seeds
 from tests.simulation.test_backfills import done, wanted
 from tests.simulation.test_notifications import HOUR, MINUTE, Watched

@@ -20,7 +20,8 @@ from dkronpy.catalog.standby_kinds import DELETIONS
 from dkronpy.model.access import Level, Role
 from dkronpy.model.dependency import Dependency, Parent
 from dkronpy.model.job import Job, JobState, JobStatus
-from dkronpy.model.notification import Alarm, Notify
+from dkronpy.model.notification import Alarm
+from dkronpy.model.outage import Notify
 from dkronpy.model.records import Backfill, BackfillPolicy, TriggerRecord
 from dkronpy.model.silence import SilenceSpec, TakeSpec
 from dkronpy.model.standby import with_shared

@@ -8,7 +8,8 @@ import msgspec
 
 from dkronpy.model.access import Role
 from dkronpy.model.channel import Channel, Mail
-from dkronpy.model.notification import Alarm, Notification, Problem, Subject
+from dkronpy.model.notification import Alarm, Notification, Subject
+from dkronpy.model.outage import Problem
 from dkronpy.model.silence import Silence
 from dkronpy.planning.oncall.outbox import Delivery, in_order
 from tests.simulation.world import SECOND, SimulatedNode, World

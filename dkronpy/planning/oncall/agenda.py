@@ -9,7 +9,8 @@ from itertools import chain
 from typing import Final
 
 from dkronpy.model.job import JobState
-from dkronpy.model.notification import Alarm, Notification, Outage, Subject, node_of_alarm
+from dkronpy.model.notification import Alarm, Notification, Subject, node_of_alarm
+from dkronpy.model.outage import Outage
 from dkronpy.model.silence import Silence
 from dkronpy.model.told import Receiver
 from dkronpy.model.units import SECOND

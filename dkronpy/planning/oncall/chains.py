@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Mapping
 
 from dkronpy.model.dependency import Dependency, Outcome, Parent, Require
 from dkronpy.model.job import Job, JobState
-from dkronpy.model.notification import SLOW, Problem, Urgency
+from dkronpy.model.outage import SLOW, Problem, Urgency
 
 JobOf = Callable[[str], Job | None]
 

@@ -11,7 +11,8 @@ from msgspec.structs import replace
 
 from dkronpy.model.channel import Channel
 from dkronpy.model.job import JobState
-from dkronpy.model.notification import OWNER, Notification, Occasion, Problem, Subject
+from dkronpy.model.notification import Notification, Subject
+from dkronpy.model.outage import OWNER, Occasion, Problem
 from dkronpy.model.told import Receiver
 from dkronpy.model.units import DAY, HOUR, MINUTE, SECOND
 from dkronpy.planning.oncall.recipients import defaults

@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.model.notification import Flapping, Outage, Problem, Trend
+from dkronpy.model.outage import Flapping, Outage, Problem, Trend
 from dkronpy.model.told import Pace
 from dkronpy.model.units import DAY, HOUR, MINUTE, SECOND
 

@@ -6,7 +6,7 @@ from typing import Final
 
 from dkronpy.model.calendar import Blackout
 from dkronpy.model.job import Job
-from dkronpy.model.notification import SLOW, Outage, Problem
+from dkronpy.model.outage import SLOW, Outage, Problem
 from dkronpy.model.units import DAY, MINUTE, SECOND
 from dkronpy.planning.oncall.silences import next_quiet, quiet_until
 from dkronpy.schedule.zones import DAY as SECONDS_A_DAY

@@ -7,7 +7,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.model.notification import Alarm, Occasion, Outage, Problem, Subject
+from dkronpy.model.notification import Alarm, Subject
+from dkronpy.model.outage import Occasion, Outage, Problem
 from dkronpy.model.units import DAY, MINUTE
 from dkronpy.planning.board import Board
 from dkronpy.planning.oncall.agenda import Round

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.model.job import Job, JobState
-from dkronpy.model.notification import SLOW, Event, Outage, Problem, Urgency
+from dkronpy.model.outage import SLOW, Event, Outage, Problem, Urgency
 from dkronpy.model.told import Receiver, Told
 from dkronpy.planning.board import Board
 from dkronpy.planning.oncall.chains import broken_above, stoppage

@@ -8,7 +8,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from dkronpy.model.job import Job
-from dkronpy.model.notification import OWNER, Event, Flapping, Occasion, Outage, Problem, Subject
+from dkronpy.model.notification import Subject
+from dkronpy.model.outage import OWNER, Event, Flapping, Occasion, Outage, Problem
 from dkronpy.model.silence import Silence
 from dkronpy.model.told import Heard, Knowledge, Receiver, Told
 from dkronpy.model.units import DAY

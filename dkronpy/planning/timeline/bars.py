@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from dkronpy.planning.timeline.tracks import Stretch
-from dkronpy.planning.whatif.courses import Work
+from dkronpy.planning.work import Work
 
 LANES: Final = 4
 """The last lane takes all that fit into no other."""

@@ -13,7 +13,7 @@ from dkronpy.model.job import Job
 from dkronpy.model.units import MINUTE, SECOND
 from dkronpy.planning.fires import readable_schedule
 from dkronpy.planning.timeline.tracks import COMING, POSSIBLE, Outlook, Stretch, Track, TrackKind
-from dkronpy.planning.whatif.courses import Work
+from dkronpy.planning.work import Work
 from dkronpy.schedule import Schedule
 from dkronpy.schedule.base import Every, Shifted
 from dkronpy.schedule.cron import Cron

@@ -20,7 +20,7 @@ from dkronpy.planning.exclusions import Exclusions
 from dkronpy.planning.fires import readable_schedule
 from dkronpy.planning.minutes import bursts
 from dkronpy.planning.targeting import Candidates
-from dkronpy.planning.whatif.courses import Work
+from dkronpy.planning.work import Work
 
 COMING: Final = "coming"
 """The state of a fire that is not due yet."""

@@ -12,7 +12,8 @@ from dkronpy.model.member import Member
 from dkronpy.planning.fires import readable_schedule
 from dkronpy.planning.missing_nodes import MAX_AWAITING, longest_wait
 from dkronpy.planning.targeting import Candidates, MatchingNodes
-from dkronpy.planning.whatif.courses import Course, Effect, Effects, Work
+from dkronpy.planning.whatif.courses import Course, Effect, Effects
+from dkronpy.planning.work import Work
 from dkronpy.schedule.base import END
 
 _QUEUEING: Final = (Concurrency.ALLOW, Concurrency.QUEUE)

@@ -6,21 +6,18 @@ import heapq
 from array import array
 from bisect import bisect_left, bisect_right
 from collections import Counter
-from collections.abc import Callable, Generator, Hashable, Iterable, Iterator
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Final, NamedTuple, TypeAlias, TypeVar
+from typing import Final, NamedTuple
 
 from dkronpy.model.job import Job
 from dkronpy.model.units import MINUTE
 from dkronpy.planning.exclusions import Exclusions
 from dkronpy.planning.minutes import bursts
+from dkronpy.planning.work import Work as Work
 from dkronpy.schedule import Schedule
 from dkronpy.schedule.base import Several, Shifted
-
-_Result = TypeVar("_Result")
-Work: TypeAlias = Generator[None, None, _Result]
-"""A long computation. It yields after each small part, so that its caller can let other tasks run."""
 
 # ---- The runs of a job, by minute. Jobs that fire alike share them.
 

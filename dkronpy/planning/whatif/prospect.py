@@ -17,7 +17,8 @@ from dkronpy.model.units import MINUTE
 from dkronpy.planning.exclusions import Exclusions
 from dkronpy.planning.fires import readable_schedule
 from dkronpy.planning.whatif.absences import Fleet, Shortage, WaitingRule, losses
-from dkronpy.planning.whatif.courses import Course, Effect, Effects, Work, differences, rule_of, trace
+from dkronpy.planning.whatif.courses import Course, Effect, Effects, differences, rule_of, trace
+from dkronpy.planning.work import Work
 
 _HARMLESS: Final = frozenset({Effect.ELSEWHERE, Effect.FEWER_NODES})
 """Effects on a run that its dependents don't notice."""

@@ -5,7 +5,8 @@ from __future__ import annotations
 import msgspec
 
 from dkronpy.model.channel import Encryption
-from dkronpy.model.notification import Notification, Outage, Problem, Subject
+from dkronpy.model.notification import Notification, Subject
+from dkronpy.model.outage import Outage, Problem
 from dkronpy.model.processors import Email
 from dkronpy.notify.mail import Mailer, MailServer, compose, sender_of, server_of
 from dkronpy.reports.processors.result import Result, entry, message_about

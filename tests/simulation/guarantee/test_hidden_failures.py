@@ -9,7 +9,7 @@ from dkronpy.model.calendar import Blackout
 from dkronpy.model.channel import Receives
 from dkronpy.model.execution import Trigger
 from dkronpy.model.job import Concurrency, Job, Retry
-from dkronpy.model.notification import Notify, Problem
+from dkronpy.model.outage import Notify, Problem
 from dkronpy.model.records import Backfill, BackfillPolicy
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import DAY, HOUR, MINUTE, SECOND

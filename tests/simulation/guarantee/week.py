@@ -25,8 +25,8 @@ from dkronpy.model.dependency import Dependency, Parent
 from dkronpy.model.execution import State
 from dkronpy.model.job import Catchup, CatchupPolicy, Concurrency, Job, Retry
 from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.notification import Notify, Occasion, Urgency
 from dkronpy.model.order import Ended
+from dkronpy.model.outage import Notify, Occasion, Urgency
 from dkronpy.model.records import Backfill, BackfillPolicy
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import DAY, HOUR, MINUTE, SECOND

@@ -6,8 +6,8 @@ import asyncio
 
 import pytest
 
-from dkronpy.leader import notifier
-from dkronpy.leader.notifier import LINES, LINES_OF_JOB, FailureLog
+from dkronpy.leader import failure_log
+from dkronpy.leader.failure_log import LINES, LINES_OF_JOB, FailureLog
 from dkronpy.model.execution import Execution, State
 
 S = 1_000_000_000
@@ -63,7 +63,7 @@ async def test_many_failures_are_counted(caplog: pytest.LogCaptureFixture) -> No
 async def test_the_count_is_logged_when_the_period_ends(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(notifier, "PERIOD", 0.01)
+    monkeypatch.setattr(failure_log, "PERIOD", 0.01)
     FailureLog().add(failed("often", number) for number in range(10))
     async with asyncio.timeout(60):
         while len(caplog.records) <= LINES_OF_JOB:  # noqa: ASYNC110 -- a log has no event

@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 
 from dkronpy.leader.notifier import Notifier
-from dkronpy.model.notification import Notification, Outage, Problem, Subject
+from dkronpy.model.notification import Notification, Subject
+from dkronpy.model.outage import Outage, Problem
 from dkronpy.planning.oncall.outbox import Delivery
 
 

@@ -23,8 +23,9 @@ from dkronpy.config import Settings
 from dkronpy.election.claims import Deposed, claim
 from dkronpy.leader.clock_correction import ClockCorrection
 from dkronpy.leader.commit import Resources
+from dkronpy.leader.failure_log import FailureLog
 from dkronpy.leader.leader import CHECK, Leader
-from dkronpy.leader.notifier import FailureLog, Send
+from dkronpy.leader.notifier import Send
 from dkronpy.leader.term import take_over
 from dkronpy.metrics import Metrics
 from dkronpy.model.execution import State

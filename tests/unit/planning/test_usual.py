@@ -7,7 +7,7 @@ import msgspec
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.figures import Figures
 from dkronpy.model.job import Job, JobState
-from dkronpy.model.notification import Event, Notify
+from dkronpy.model.outage import Event, Notify
 from dkronpy.model.units import SECOND
 from dkronpy.planning.counters import counted, uncounted, usual_duration
 from dkronpy.planning.outages import oddity

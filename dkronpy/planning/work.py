@@ -1,0 +1,10 @@
+"""Computations that are too long to run on an event loop in one piece."""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from typing import TypeAlias, TypeVar
+
+_Result = TypeVar("_Result")
+Work: TypeAlias = Generator[None, None, _Result]
+"""A long computation. It yields after each small part, so that its caller can let other tasks run."""
