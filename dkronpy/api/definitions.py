@@ -9,7 +9,6 @@ from typing import Any, Final, cast
 
 import msgspec
 
-from dkronpy.catalog.channels import no_channel
 from dkronpy.catalog.job_names import other_name
 from dkronpy.catalog.jobs import MAX_ANCESTORS, MAX_DEPENDENTS, kept_shadow
 from dkronpy.catalog.mirror import Mirror
@@ -28,6 +27,7 @@ from dkronpy.model.notification import OWNER
 from dkronpy.model.options import OptionType, boolean, option_types
 from dkronpy.model.plain_secrets import plain_secrets
 from dkronpy.model.processors import PROCESSORS, check
+from dkronpy.model.references import no_channel
 from dkronpy.model.scalars import text_of
 from dkronpy.model.shell import SHELL, lookalike, needs_shell, shell_syntax
 from dkronpy.model.units import parse_bytes

@@ -6,33 +6,24 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
 from dkronpy.backup.file import BackupError, Counted, Piece, Run, Value, read
-from dkronpy.catalog.alert_kinds import CHANNELS
-from dkronpy.catalog.channels import Channels
 from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.kinds import RecordKind
-from dkronpy.catalog.mirror import Versioned
-from dkronpy.catalog.provisions import Provisions
-from dkronpy.catalog.secrets import JobSecrets, Sealing
-from dkronpy.config import Settings
+from dkronpy.catalog.kinds import Backup
 from dkronpy.election.claims import LEASE
 from dkronpy.history.contract import AuditQuery, History, Query
 from dkronpy.model.activity import AuditEntry
 from dkronpy.model.execution import Execution, OutputChunk
 from dkronpy.model.figures import JobFigures
 from dkronpy.model.records import Epoch, Pause
-from dkronpy.model.references import Reference, references
-from dkronpy.notify.owners import lender
 from dkronpy.store.contract import MAX_PARTS, Delete, Operation, Put, Store
 
 AHEAD: Final = 1000
 """The amount by which to raise the epoch. Nodes may have seen newer leaders since the backup, and only obey a higher
 epoch."""
-_LAST: Final = ("jobs", "cursor")
 _BYTES_AT_ONCE: Final = 200_000
 """The most bytes in one commit: well below every store's limit, whatever its overhead for keys."""
 _FOREVER: Final = (1 << 63) - 1
@@ -66,6 +57,7 @@ async def restore(
     if paused_at is not None:
         pause = Pause(paused_at, reason="restored from a backup", by="dkron restore", restored=True)
         await store.commit([], [Put(keys.pause(), encode(pause))])
+    last_kinds = {name for name, kind in keys.kinds.items() if kind.life_cycle.backup is Backup.RESTORED_LAST}
     first: list[Operation] = []
     last: list[Operation] = []
     for line in read(path):
@@ -77,50 +69,12 @@ async def restore(
                 put = Put(put.key, encode(_raised(keys.epoch.decode(put.value))))
             if put.key == keys.zone():  # the host that it followed may be another one now
                 put = Put(put.key, encode(keys.zone.decode(put.value).pinned))
-            (last if keys.split(put.key)[0] in _LAST else first).append(put)
+            (last if keys.split(put.key)[0] in last_kinds else first).append(put)
     for part in (*_parts(first), *_parts(last)):
         await store.commit([], part)
         done += len(part)
         progress(done)
     return done
-
-
-async def unreadable(store: Store, keys: Keys, sealing: Sealing) -> list[str]:
-    """Return the channels and secrets in the store that no key of `sealing` opens: `channel ops`, `secret db`."""
-    names: list[str] = []
-    for what, kind, owner in (
-        ("channel", keys.of(CHANNELS), Channels.owner),
-        ("secret", keys.secret, JobSecrets.owner),
-    ):
-        for name, record in (await _records(store, keys, kind)).items():
-            if (sealed := record.value.sealed) and not sealing.is_readable(owner.format(name), sealed):
-                names.append(f"{what} {name}")
-    return names
-
-
-async def lacks(store: Store, keys: Keys, settings: Settings) -> list[str]:
-    """Return warnings about the jobs in the store that rely on something that a server with these settings lacks."""
-    users: dict[Reference, list[str]] = {}
-    for name, job in (await _records(store, keys, keys.job)).items():
-        for reference in references(job.value):
-            users.setdefault(reference, []).append(name)
-    calendars, channels = await _records(store, keys, keys.calendar), await _records(store, keys, keys.of(CHANNELS))
-    return Provisions(
-        calendars={name for name, record in calendars.items() if record.value.calendar is not None},
-        channels=channels,
-        secrets=await _records(store, keys, keys.secret),
-        mail=bool(settings.mail_host or lender(channels, settings)),
-    ).warnings(users)
-
-
-async def _records(store: Store, keys: Keys, kind: RecordKind[str, Any]) -> dict[str, Versioned[Any]]:
-    """Return all records of a kind, by name."""
-    records: dict[str, Versioned[Any]] = {}
-    after = ""
-    while entries := (await store.list(f"{keys.root}{kind.name}/", after=after)).entries:
-        after = entries[-1].key
-        records |= {keys.split(entry.key)[1]: Versioned(kind.decode(entry.value), entry.revision) for entry in entries}
-    return records
 
 
 def _moves(value: Value, history: History, keys: Keys) -> bool:

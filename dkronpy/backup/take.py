@@ -15,6 +15,7 @@ import msgspec
 from dkronpy import __version__
 from dkronpy.backup.file import FORMAT, Counted, Header, Line, Piece, Run, Value
 from dkronpy.catalog.keys import Keys, encode
+from dkronpy.catalog.kinds import Backup
 from dkronpy.history.contract import AuditQuery, History, Query
 from dkronpy.model.cluster_zone import ClusterZone
 from dkronpy.model.execution import Execution, OutputChunk, Trigger
@@ -114,19 +115,17 @@ async def _write_outputs(history: History, keys: Sequence[Key], write: Callable[
 
 
 async def _state(store: Store, keys: Keys, page: int) -> tuple[dict[str, bytes], int]:
-    """Return all values by key, without the keyspace, and their revision. The leader's lease and the sessions
-    of people are left out."""
+    """Return all values by key, without the keyspace, and their revision. The kinds that no backup has are left
+    out."""
     while True:
         try:
             stored, revision = await _listed(store, keys, page)
             break
         except Compacted:  # listing took longer than the store keeps changes: start again
             continue
-    # A restored session could be one that was ended.
-    passing = (keys.lease(), keys.backup, keys.moved, keys.session(""))
-    return {
-        key[len(keys.root) :]: value for key, value in sorted(stored.items()) if not key.startswith(passing)
-    }, revision
+    omitted = {name for name, kind in keys.kinds.items() if kind.life_cycle.backup is Backup.OMITTED}
+    kept = (key for key in sorted(stored) if key not in (keys.backup, keys.moved) and keys.split(key)[0] not in omitted)
+    return {key.removeprefix(keys.root): stored[key] for key in kept}, revision
 
 
 async def _listed(store: Store, keys: Keys, page: int) -> tuple[dict[str, bytes], int]:

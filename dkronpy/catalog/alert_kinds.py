@@ -13,8 +13,8 @@ from dkronpy.model.silence import Silence
 from dkronpy.model.untagged import Growth
 
 
-def _jobs_of(silence: Silence) -> tuple[str, ...]:
-    """A silence with a pattern depends on no job, because it also covers those that are created later."""
+def jobs_of(silence: Silence) -> tuple[str, ...]:
+    """Return the jobs without which a silence has no effect. A pattern also covers jobs that are created later."""
     return () if any("*" in name for name in silence.jobs) else silence.jobs
 
 
@@ -31,7 +31,7 @@ CHANNELS: Final = Named(
 NOTIFICATIONS: Final = Named("notifications", Notification, replace(LOCAL, job=OnDelete.KEPT, channel=OnDelete.KEPT))
 """A message to one channel, and whether it was sent. Ids sort by the time when they were made."""
 SILENCES: Final = Named(
-    "silences", Silence, replace(SHARED, job=DeletedWithLast(_jobs_of), channel=DeletedWithLast(channels_of))
+    "silences", Silence, replace(SHARED, job=DeletedWithLast(jobs_of), channel=DeletedWithLast(channels_of))
 )
 """The leader deletes the silences that have ended."""
 ALARMS: Final = Quoted("alarms", Alarm, replace(LOCAL, job=OnDelete.DELETED_LATER, channel=OnDelete.DELETED_LATER))

@@ -17,7 +17,7 @@ from dkronpy.catalog.controls import Alarms, Calendars, ConcurrencyGroups, Contr
 from dkronpy.catalog.external_runs import ExternalRuns, Pings
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.mirror import Mirror
-from dkronpy.catalog.moves import Moves
+from dkronpy.catalog.moves import Moves, MoveWriteHooks
 from dkronpy.catalog.output_feed import OutputFeed
 from dkronpy.catalog.people import People
 from dkronpy.catalog.receipts import Receipts
@@ -25,7 +25,7 @@ from dkronpy.catalog.requests import Backfills, Links, Requests
 from dkronpy.catalog.saved_views import SavedViews
 from dkronpy.catalog.secrets import JobSecrets, Sealing
 from dkronpy.catalog.silences import Silences
-from dkronpy.catalog.standby import Pairings
+from dkronpy.catalog.standby import DeletionMarks, Pairings
 from dkronpy.history.contract import History
 from dkronpy.store.contract import Store, StoreError
 from dkronpy.tasks import needed
@@ -57,7 +57,8 @@ class Catalog:
         self.auditor = Auditor(store, mirror, now, archive)
         if archive is not None:
             store = ArchivedStore(store, mirror.keys, archive)
-        self.jobs = Jobs(store, mirror, now)
+        hooks = (MoveWriteHooks(), DeletionMarks())
+        self.jobs = Jobs(store, mirror, now, hooks)
         self.requests = Requests(store, mirror, now)
         self.receipts = Receipts(store, mirror, now)
         self.backfills = Backfills(store, mirror, now)
@@ -70,10 +71,10 @@ class Catalog:
         self.pairings = Pairings(store, mirror, now)
         self.calendars = Calendars(store, mirror, now)
         self.groups = ConcurrencyGroups(store, mirror, now)
-        self.channels = Channels(store, mirror, now, sealing)
-        self.secrets = JobSecrets(store, mirror, now, sealing)
-        self.views = SavedViews(store, mirror, now)
-        self.roles = Roles(store, mirror, now)
+        self.channels = Channels(store, mirror, now, sealing, hooks)
+        self.secrets = JobSecrets(store, mirror, now, sealing, hooks)
+        self.views = SavedViews(store, mirror, now, hooks)
+        self.roles = Roles(store, mirror, now, hooks)
         self.tokens = Tokens(store, mirror, now)
         self.sessions = WebSessions(store, mirror, now)
         self.people = People(store, mirror, now, sealing)

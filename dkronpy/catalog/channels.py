@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 import msgspec
 
 from dkronpy.catalog.alert_kinds import CHANNELS
+from dkronpy.catalog.cascade import cascade
 from dkronpy.catalog.kinds import RecordKind
 from dkronpy.catalog.secrets import NOT_SEALED, OLD_KEY, NoKey, SealedRecords, Unusable
 from dkronpy.catalog.writing import HasDependents, first_names
@@ -26,16 +27,13 @@ from dkronpy.model.channel_secrets import (
 from dkronpy.model.differences import MASK, Concealed, FieldValues, by_path
 from dkronpy.model.fields import SpecError, validated
 from dkronpy.model.notification import OWNER
+from dkronpy.model.references import no_channel
 from dkronpy.planning.exclusions import blackout_spans
 from dkronpy.schedule import ScheduleError
+from dkronpy.store.contract import Guard, Operation
 
 NOT_OPENED: Final = f"is encrypted with a key that this server does not have: enter it again, {OLD_KEY}"
 _decode = msgspec.json.Decoder(Secrets).decode
-
-
-def no_channel(name: str) -> str:
-    """Return the message for a channel that does not exist."""
-    return f"there is no channel {name!r}: dkron channel set {name} creates it"
 
 
 class ChannelChange(NamedTuple):
@@ -167,8 +165,8 @@ class Channels(SealedRecords[ChannelRecord]):
             yield "receives", f"would send the jobs of all teams to a channel of role {roles[0]!r}: {fix}"
 
     async def delete(self, name: str, *, by: str) -> ChannelRecord | None:
-        """Delete a channel and return it as it was; None if there is none. Raises HasDependents if jobs or other
-        channels name it."""
+        """Delete a channel with its silences, and return it as it was; None if there is none. Raises HasDependents if
+        jobs or other channels name it."""
 
         def check(_: ChannelRecord | None) -> None:
             jobs = {user: job.value for user, job in self._mirror.jobs.items() if name in job.value.notify.channels}
@@ -181,7 +179,14 @@ class Channels(SealedRecords[ChannelRecord]):
             if users := sorted(user for user, stored in channels if name in _next_channels(stored.value.channel)):
                 raise HasDependents("escalate.to", f"channels escalate to channel {name!r}: {first_names(users)}")
 
-        return await self._delete(name, check, by=by)
+        async def commit(guards: Sequence[Guard], operations: Sequence[Operation]) -> int | None:
+            lineage = await self._lineage()
+            check(None)  # the mirror may have changed meanwhile
+            dependent = cascade(self._mirror, name, self._mirror.table(CHANNELS), lambda life_cycle: life_cycle.channel)
+            return await self._commit_deletion([*guards, lineage], operations, dependent)
+
+        old, _ = await self._put(name, check, by=by, commit=commit)
+        return old
 
 
 def _next_channels(channel: Channel) -> tuple[str, ...]:

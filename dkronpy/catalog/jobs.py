@@ -8,12 +8,10 @@ from dataclasses import dataclass
 
 import msgspec
 
-from dkronpy.catalog.alert_kinds import SILENCES
+from dkronpy.catalog.cascade import cascade
 from dkronpy.catalog.job_names import ancestors_of, other_name, state_of
 from dkronpy.catalog.keys import encode
-from dkronpy.catalog.migration_kinds import COMPARISONS, MOVES
 from dkronpy.catalog.mirror import Mirror, Versioned
-from dkronpy.catalog.moves import check_edit
 from dkronpy.catalog.writing import (
     EditConflict,
     HasDependents,
@@ -116,7 +114,7 @@ class Jobs(Writer):
             if old is not None and is_owned(old, job.source, take):
                 raise Owned.job(old)
             if old is not None:
-                check_edit(self._mirror, old, job)
+                self._check_edit(old, job)
             guards = [guard(keys.job(name), current)]
             if old is not None:
                 before = old.since
@@ -166,6 +164,10 @@ class Jobs(Writer):
             assert current is not None, "an unchanged job was stored before"
             return Written(current, old is None, group)
 
+    def _check_edit(self, old: Job, new: Job | None) -> None:
+        for hooks in self._hooks:
+            hooks.check_edit(self._mirror, old, new)
+
     def _written(self, by: str, old: Job | None, new: Job, *, restored: bool) -> Put:
         """Return the audit entry for writing a job."""
         if restored or old is None:
@@ -191,8 +193,8 @@ class Jobs(Writer):
         take: bool = False,
         sees: Callable[[str], bool] = lambda _: True,
     ) -> Versioned[Job]:
-        """Delete a job with its own silences. Its runs in flight continue, and its history is deleted once they have
-        ended.
+        """Delete a job with the records that depend on it. Its runs in flight continue, and its history is deleted
+        once they have ended.
 
         A job that comes from a directory is deleted only with that directory as `source`, or with `take`. Raises
         JobNotFound, HasDependents (which only names the jobs that the author `sees`), Owned, EditConflict."""
@@ -205,7 +207,7 @@ class Jobs(Writer):
             _check_expected(current, expect)
             if is_owned(current.value, source, take):
                 raise Owned.job(current.value)
-            check_edit(self._mirror, current.value, None)
+            self._check_edit(current.value, None)
             if dependents := self._mirror.dependents.get(name):
                 seen = ", ".join(sorted(filter(sees, dependents)))
                 hidden = "" if all(map(sees, dependents)) else "jobs that your roles don't show"
@@ -220,16 +222,12 @@ class Jobs(Writer):
                 Delete(keys.job(name)),
                 Put(keys.edit(name, since), encode(Edit(since, by))),
                 self._audit(by, Action.DELETED, ObjectKind.JOB, name, version=since),
-                *(Delete(keys.of(SILENCES)(id)) for id in self._mirror.silences_of(name)),
             ]
-            if name in self._mirror.backfills:
-                operations.append(Delete(keys.backfill(name)))
-            if name in self._mirror.table(MOVES):
-                operations += [Delete(keys.of(MOVES)(name)), Delete(keys.of(COMPARISONS)(name))]
             if name not in self._mirror.states:  # without a state, a later leader would miss the deletion
                 guards.append(Guard(keys.state(name), 0))
                 operations.append(Put(keys.state(name), encode(JobState())))
-            if await self._commit(guards, operations) is not None:
+            dependent = cascade(self._mirror, name, self._mirror.jobs, lambda life_cycle: life_cycle.job)
+            if await self._commit_deletion(guards, operations, dependent) is not None:
                 return current
 
     async def edits(self, name: str) -> list[Edit]:

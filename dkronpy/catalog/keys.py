@@ -88,7 +88,11 @@ class Keys:
         self.backfill = add(Named("backfills", Backfill, replace(SHARED, job=OnDelete.DELETED)))
         self.link = add(Labelled("links", Link, SHARED_OF_JOB))
 
-        self.calendar = add(Named("calendars", CalendarRecord, CONFIGURATION, correct_times=corrected_calendar))
+        self.calendar = add(
+            Named(
+                "calendars", CalendarRecord, replace(CONFIGURATION, job=OnDelete.KEPT), correct_times=corrected_calendar
+            )
+        )
         self.concurrency_group = add(Quoted("groups", ConcurrencyGroup, SHARED))
         self.cursor = add(Single("cursor", Cursor, replace(LOCAL, backup=Backup.RESTORED_LAST, job=OnDelete.KEPT)))
         self.pause = add(Single("pause", Pause, SHARED, correct_times=corrected_pause))
@@ -104,7 +108,11 @@ class Keys:
         # A restored session could be one that has been ended since.
         self.session = add(Named("sessions", WebSession, replace(LOCAL, backup=Backup.OMITTED)))
         self.person = add(Named("people", PersonRecord, LOCAL))
-        self.role = add(Named("roles", Role, replace(CONFIGURATION, standby=Standby.TWO_WAY, job=OnDelete.KEPT)))
+        self.role = add(
+            Named(
+                "roles", Role, replace(CONFIGURATION, standby=Standby.TWO_WAY, job=OnDelete.KEPT, channel=OnDelete.KEPT)
+            )
+        )
         self.token = add(Named("tokens", TokenRecord, replace(LOCAL, growth=Growth.PROTECTED)))
         self.receipt = add(Labelled("receipts", Receipt, replace(LOCAL, job=OnDelete.KEPT), mirrored=False))
         self.audit_entry = add(Named("activity", AuditEntry, replace(LOCAL, job=OnDelete.KEPT, channel=OnDelete.KEPT)))

@@ -10,7 +10,7 @@ from dkronpy.catalog.job_names import ancestors_of
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.migration_kinds import COMPARISONS, MOVES
 from dkronpy.catalog.mirror import Mirror
-from dkronpy.catalog.writing import JobNotFound, Owned, Writer, WrongSide, guard
+from dkronpy.catalog.writing import JobNotFound, Owned, WriteHooks, Writer, WrongSide, guard
 from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.job import Job
 from dkronpy.model.moving import Counterpart, Move, Switch
@@ -36,18 +36,19 @@ def roots_of(mirror: Mirror, job: Job) -> list[Job]:
     return [above for above in ancestors_of(mirror, job) if not above.parents]
 
 
-def check_edit(mirror: Mirror, old: Job, new: Job | None) -> None:
-    """Raise WrongSide if an edit, or a deletion, would let the job run on both sides or on none."""
-    if (move := move_of(mirror, old.name)) is None:
-        return
-    if old.waits and move.switch is not None:
-        raise _being_switched(old)
-    if new is not None and new.shadow != old.shadow:
-        if old.shadow:
-            text = f"the old scheduler still runs job {old.name!r}: dkron take {old.name} stops it there"
-        else:
-            text = f"nobody would run job {old.name!r}: dkron give-back {old.name} returns it to its old scheduler"
-        raise WrongSide("shadow", f"{text}. To change only this side, run dkron compare --forget {old.name} first")
+class MoveWriteHooks(WriteHooks):
+    def check_edit(self, mirror: Mirror, old: Job, new: Job | None) -> None:
+        """Raise WrongSide if an edit, or a deletion, would let the job run on both sides or on none."""
+        if (move := move_of(mirror, old.name)) is None:
+            return
+        if old.waits and move.switch is not None:
+            raise _being_switched(old)
+        if new is not None and new.shadow != old.shadow:
+            if old.shadow:
+                text = f"the old scheduler still runs job {old.name!r}: dkron take {old.name} stops it there"
+            else:
+                text = f"nobody would run job {old.name!r}: dkron give-back {old.name} returns it to its old scheduler"
+            raise WrongSide("shadow", f"{text}. To change only this side, run dkron compare --forget {old.name} first")
 
 
 def _being_switched(job: Job) -> WrongSide:

@@ -7,11 +7,10 @@ from collections.abc import Collection, Container, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from dkronpy.catalog.channels import no_channel
 from dkronpy.catalog.writing import MOST_NAMED
 from dkronpy.model.credentials import no_secret
 from dkronpy.model.job import Job
-from dkronpy.model.references import Reference, references
+from dkronpy.model.references import Reference, no_channel, references
 
 _MOST_WARNINGS: Final = 20
 _NO_ADDRESS: Final = "notify names the owner, but owner_email is empty: set it"

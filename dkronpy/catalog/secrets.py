@@ -6,7 +6,7 @@ import base64
 import functools
 import os
 from collections.abc import Callable, Sequence
-from typing import Final, TypeVar
+from typing import Any, Final, Protocol, TypeVar, cast
 
 import msgspec
 from cryptography.exceptions import InvalidTag
@@ -16,10 +16,9 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from dkronpy.catalog.kinds import RecordKind
 from dkronpy.catalog.mirror import Mirror
-from dkronpy.catalog.writing import MOST_NAMED, EditConflict, HasDependents, NamedRecords
+from dkronpy.catalog.writing import MOST_NAMED, EditConflict, HasDependents, NamedRecords, WriteHooks
 from dkronpy.model.activity import ObjectKind
-from dkronpy.model.channel import ChannelRecord
-from dkronpy.model.credentials import PersonRecord, SecretRecord, no_secret
+from dkronpy.model.credentials import SecretRecord, no_secret
 from dkronpy.model.differences import Concealed, FieldValues
 from dkronpy.model.fields import SpecError
 from dkronpy.store.contract import Store
@@ -97,7 +96,16 @@ OLD_KEY: Final = (
     "or restore that key: the --encrypt of all nodes, or store.key in the data directory of one server, which has to "
     "restart and then shares the secrets with the others"
 )
-_Record = TypeVar("_Record", ChannelRecord, PersonRecord, SecretRecord)
+
+
+class Sealed(Protocol):
+    """A record with encrypted secrets."""
+
+    @property
+    def sealed(self) -> str: ...
+
+
+_Record = TypeVar("_Record", bound=Sealed)
 
 
 class Unusable(Exception):
@@ -110,8 +118,10 @@ class SealedRecords(NamedRecords[_Record]):
     owner = "{}"
     """Whose secrets those of a name are, see `Sealing`."""
 
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int], sealing: Sealing) -> None:
-        super().__init__(store, mirror, now)
+    def __init__(
+        self, store: Store, mirror: Mirror, now: Callable[[], int], sealing: Sealing, hooks: Sequence[WriteHooks] = ()
+    ) -> None:
+        super().__init__(store, mirror, now, hooks)
         self._sealing = sealing
 
     def _seal(self, name: str, secret: bytes) -> str:
@@ -144,7 +154,7 @@ class SealedRecords(NamedRecords[_Record]):
             if only_private and not self._is_private(name, old):
                 return old
             try:
-                return msgspec.structs.replace(old, sealed=self._seal(name, self._open(name, old.sealed)))
+                return msgspec.structs.replace(cast("Any", old), sealed=self._seal(name, self._open(name, old.sealed)))
             except NoKey:
                 return old
 

@@ -12,7 +12,7 @@ from urllib.parse import quote
 from msgspec.structs import replace
 from pydantic import TypeAdapter, ValidationError
 
-from dkronpy.catalog.alert_kinds import CHANNELS, SILENCES
+from dkronpy.catalog.alert_kinds import CHANNELS, SILENCES, channels_of, jobs_of
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.mirror import Mirror, Versioned
@@ -81,7 +81,7 @@ class ActiveSilences:
 MAX_SILENCES: Final = 1000
 """The most silences of one team."""
 MAX_OF_JOB: Final = 20
-"""The most silences that name only the same job. The commit that deletes the job deletes them."""
+"""The most silences that name only the same job."""
 LINK_DAYS: Final = 7
 """For at least how many days the link in a message works."""
 
@@ -155,8 +155,9 @@ class Silences(Writer):
             if len(same) - len(replaced) >= MAX_OF_JOB:
                 raise JobError("jobs", f"job {job!r} has {MAX_OF_JOB} silences already: end some")
             guards.append(Guard(keys.of(SILENCES)(id), 0))
-            if job:
-                guards.append(guard(keys.job(job), mirror.jobs[job]))
+            # As long as one of its jobs and one of its channels exist, their deletion takes the silence along.
+            guards += [guard(keys.job(name), mirror.jobs[name]) for name in jobs_of(silence)[:1]]
+            guards += [guard(keys.of(CHANNELS)(name), mirror.get(CHANNELS, name)) for name in channels_of(silence)[:1]]
             action = Action.ACKNOWLEDGED if silence.taken else Action.CREATED
             detail = _names(silence, by) + _summary(silence)
             operations: list[Operation] = [

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable, Iterator
-from typing import Any
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, Final
 
 import msgspec
 
@@ -12,14 +12,15 @@ from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.kinds import AnyKind, Standby
 from dkronpy.catalog.mirror import Mirror, Versioned
-from dkronpy.catalog.standby_kinds import PAIRING
-from dkronpy.catalog.writing import Writer, guard
+from dkronpy.catalog.standby_kinds import DELETIONS, PAIRING
+from dkronpy.catalog.writing import WriteHooks, Writer, guard
 from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.job import JobState, Leftovers
 from dkronpy.model.standby import (
     BY,
     Bulletin,
     Cancellation,
+    Deletion,
     Inquiry,
     Pairing,
     Promotion,
@@ -28,8 +29,9 @@ from dkronpy.model.standby import (
     stood_down,
     with_shared,
 )
+from dkronpy.model.units import DAY
 from dkronpy.planning.backfills import of_backfill, progress_of
-from dkronpy.store.contract import Put
+from dkronpy.store.contract import Delete, Operation, Put
 
 # ---- The record of this cluster.
 
@@ -87,6 +89,24 @@ class Pairings(Writer):
 
 
 # ---- What a standby copies.
+
+DELETIONS_KEPT: Final = 90 * DAY
+"""How long (ns) the other cluster of a pair may be away, and still learn of a deletion."""
+_DELETIONS_SWEPT: Final = 5
+"""The most old marks that a deletion removes."""
+
+
+class DeletionMarks(WriteHooks):
+    """Makes a deletion last in a pair of clusters, where the record would otherwise be copied again."""
+
+    def with_deletion(self, mirror: Mirror, kind: AnyKind, key: str, record: Any, now: int) -> Sequence[Operation]:
+        if kind.life_cycle.standby is not Standby.TWO_WAY or mirror.pairing is None:
+            return ()
+        id, deletion = key.removeprefix(mirror.keys.root), mirror.keys.of(DELETIONS)
+        marks = mirror.table(DELETIONS).items()
+        old = [other for other, mark in marks if mark.value.at < now - DELETIONS_KEPT and other != id]
+        mark = Put(deletion(id), encode(Deletion(max(now, record.since))))
+        return [mark, *(Delete(deletion(other)) for other in old[:_DELETIONS_SWEPT])]
 
 
 def shared_kinds(keys: Keys) -> dict[str, AnyKind]:

@@ -4,23 +4,21 @@ from __future__ import annotations
 
 import random
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextvars import ContextVar
-from typing import Any, ClassVar, Final, Generic, NamedTuple, Self, TypeVar
+from typing import Any, ClassVar, Final, Generic, NamedTuple, Self, TypeAlias, TypeVar
 
 import msgspec
 
+from dkronpy.catalog.cascade import Cascade
 from dkronpy.catalog.keys import encode
-from dkronpy.catalog.kinds import RecordKind, Standby
+from dkronpy.catalog.kinds import AnyKind, RecordKind
 from dkronpy.catalog.mirror import EMPTY, Mirror, Versioned
-from dkronpy.catalog.standby_kinds import DELETIONS
 from dkronpy.model.activity import MAX_DETAIL, Action, AuditEntry, ObjectKind, changed_fields
 from dkronpy.model.differences import FieldValues, differences
 from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.records import ConcurrencyGroup, Deed, Receipt
-from dkronpy.model.standby import Deletion
-from dkronpy.model.units import DAY
-from dkronpy.store.contract import Conflict, Delete, Guard, Operation, Put, Store, Unavailable
+from dkronpy.store.contract import MAX_PARTS, Conflict, Delete, Guard, Operation, Put, Store, Unavailable
 
 # ---- Errors.
 
@@ -125,6 +123,7 @@ def is_owned(record: Job | ConcurrencyGroup, source: str, take: bool) -> bool:
 Id = TypeVar("Id")
 Record = TypeVar("Record")
 New = TypeVar("New")
+Commit: TypeAlias = Callable[[Sequence[Guard], Sequence[Operation]], Awaitable[int | None]]
 
 ORIGIN: Final = ContextVar("origin", default="")
 """The address from which the current request came."""
@@ -141,21 +140,27 @@ KEYED: Final = ContextVar[KeyedRequest | None]("keyed", default=None)
 """The current request, if it has such a key."""
 
 
-DELETIONS_KEPT: Final = 90 * DAY
-"""How long (ns) the other cluster of a pair may be away, and still learn of a deletion."""
-_DELETIONS_SWEPT: Final = 5
-"""The most old marks that a deletion removes."""
+class WriteHooks:
+    """What a feature adds to the writes of other records than its own. The defaults add nothing."""
+
+    def check_edit(self, mirror: Mirror, old: Job, new: Job | None) -> None:
+        """Raise JobError to refuse an edit of a job, or its deletion if `new` is None."""
+
+    def with_deletion(self, mirror: Mirror, kind: AnyKind, key: str, record: Any, now: int) -> Sequence[Operation]:
+        """Return more operations for the commit that deletes a named record, such as a secret."""
+        return ()
 
 
 class Writer:
     """Base of the classes that write records of one keyspace. `now` gives ns since the epoch. Store errors pass
     through."""
 
-    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int]) -> None:
+    def __init__(self, store: Store, mirror: Mirror, now: Callable[[], int], hooks: Sequence[WriteHooks] = ()) -> None:
         self._store = store
         self._mirror = mirror
         self._keys = mirror.keys
         self._now = now
+        self._hooks = hooks
 
     async def _update(
         self,
@@ -163,11 +168,12 @@ class Writer:
         id: Id,
         make: Callable[[Record | None], New],
         audit: Callable[[Record | None, New], Put] | None = None,
+        commit: Commit | None = None,
     ) -> tuple[Record | None, New]:
         """Replace one record by what `make` returns for it, and return both. None stands for an absent record.
 
         After a conflict, `make` is called again with the new value. Nothing is written if it changes nothing.
-        `audit` makes the audit entry from both values."""
+        `audit` makes the audit entry from both values, and `commit` takes the place of `_commit`."""
         key = self._keys.of(kind).key(id)
         while True:
             current = self._mirror.get(kind, id)
@@ -178,22 +184,29 @@ class Writer:
                     return old, new
                 continue
             operations: list[Operation] = [Delete(key) if new is None else Put(key, encode(new))]
-            if new is None and kind.life_cycle.standby is Standby.TWO_WAY:
-                operations += self._mark_deletion(key, old)
+            if new is None:
+                for hooks in self._hooks:
+                    operations += hooks.with_deletion(self._mirror, kind, key, old, self._now())
             if audit is not None:
                 operations.append(audit(old, new))
-            if await self._commit([guard(key, current)], operations) is not None:
+            if await (commit or self._commit)([guard(key, current)], operations) is not None:
                 return old, new
 
-    def _mark_deletion(self, key: str, record: Any) -> list[Operation]:
-        """Return the operations that make a deletion last in a pair of clusters, and that remove old marks."""
-        if self._mirror.pairing is None:
-            return []
-        id, deletion, now = key.removeprefix(self._keys.root), self._keys.of(DELETIONS), self._now()
-        marks = self._mirror.table(deletion).items()
-        old = [other for other, mark in marks if mark.value.at < now - DELETIONS_KEPT and other != id]
-        mark = Put(deletion(id), encode(Deletion(max(now, record.since))))
-        return [mark, *(Delete(deletion(other)) for other in old[:_DELETIONS_SWEPT])]
+    async def _commit_deletion(
+        self, guards: Sequence[Guard], operations: Sequence[Operation], cascade: Cascade
+    ) -> int | None:
+        """Commit the deletion of a job or a channel like `_commit`, with the records that depend on it.
+
+        If they don't all fit into one commit, the excess goes first. A caller that fails midway can then try again,
+        whereas nobody would come back for records that outlast the deletion."""
+        operations = [*operations, *cascade.operations]
+        room = (MAX_PARTS - len(guards) - len(operations)) // 2  # each record takes a guard and an operation
+        orphans = cascade.orphans
+        while len(orphans) > room:
+            batch, orphans = orphans[:room], orphans[room:]
+            if await self._commit([*guards, *batch], [Delete(orphan.key) for orphan in batch]) is None:
+                return None
+        return await self._commit([*guards, *orphans], [*operations, *(Delete(orphan.key) for orphan in orphans)])
 
     async def _commit(
         self, guards: Sequence[Guard], operations: Sequence[Operation], deed: Deed | None = None
@@ -247,8 +260,8 @@ class Writer:
         return False
 
     async def _lineage(self) -> Guard:
-        """Wait until the mirror shows all parents and silences that jobs have by now. Return the condition that they
-        get no more."""
+        """Wait until the mirror shows all records that depend on jobs and channels by now. Return the condition that
+        there are no new ones."""
         mark = await self._store.get(self._keys.lineage)
         revision = 0 if mark is None else mark.revision
         await self._mirror.reached(revision)
@@ -305,7 +318,7 @@ def guard(key: str, read: Versioned[Record] | None) -> Guard:
 
 # ---- Things that users name and edit: roles, tokens, concurrency groups, calendars, channels and secrets.
 
-Stored = TypeVar("Stored", bound=msgspec.Struct)
+Stored = TypeVar("Stored")
 
 
 class NamedRecords(Writer, ABC, Generic[Stored]):
@@ -324,6 +337,7 @@ class NamedRecords(Writer, ABC, Generic[Stored]):
 
     def _content(self, record: Stored) -> msgspec.Struct | None:
         """Return the part of a record that users edit; None if the record only marks a deletion."""
+        assert isinstance(record, msgspec.Struct), "all records are structs"
         return record
 
     def _hidden_changes(self, name: str, old: Stored, new: Stored) -> Sequence[str]:
@@ -334,7 +348,9 @@ class NamedRecords(Writer, ABC, Generic[Stored]):
         current = self._mirror.get(self._kind, name)
         return None if current is None else current.value
 
-    async def _put(self, name: str, make: Callable[[Stored | None], New], *, by: str) -> tuple[Stored | None, New]:
+    async def _put(
+        self, name: str, make: Callable[[Stored | None], New], *, by: str, commit: Commit | None = None
+    ) -> tuple[Stored | None, New]:
         """Replace a record by what `make` returns for it, and return both. None stands for an absent record."""
 
         def audit(old: Stored | None, new: Any) -> Put:
@@ -350,7 +366,7 @@ class NamedRecords(Writer, ABC, Generic[Stored]):
                 new=None if after is None else self._values(name, new),
             )
 
-        return await self._update(self._kind, name, make, audit)
+        return await self._update(self._kind, name, make, audit, commit)
 
     async def _delete(self, name: str, check: Callable[[Stored | None], None], *, by: str) -> Stored | None:
         """Delete a record unless `check` raises an error, and return it as it was; None if there is none."""

@@ -72,6 +72,7 @@ def _described_restore() -> Parser:
 
 
 def run_backup(context: Context, arguments: Namespace) -> Exit:
+    from dkronpy.agent.features import FEATURE_KINDS
     from dkronpy.agent.stores import membership_of
     from dkronpy.backup.file import BackupWriter
     from dkronpy.backup.take import PAGE, WHOLE, take
@@ -86,7 +87,7 @@ def run_backup(context: Context, arguments: Namespace) -> Exit:
             await take(
                 store,
                 history,
-                Keys(settings.keyspace),
+                Keys(settings.keyspace, FEATURE_KINDS),
                 writer.write,
                 backend=settings.backend,
                 now=time.time_ns(),
@@ -131,8 +132,10 @@ async def _of_member(context: Context, settings: Settings, work: Callable[[Store
 
 
 def run_restore(context: Context, arguments: Namespace) -> Exit:
+    from dkronpy.agent.features import FEATURE_KINDS
+    from dkronpy.agent.restore_checks import lacks, unreadable
     from dkronpy.agent.startup import lock, private_directory
-    from dkronpy.backup.restore import lacks, restore, unreadable
+    from dkronpy.backup.restore import restore
     from dkronpy.catalog.keys import Keys
     from dkronpy.catalog.writing import first_names
     from dkronpy.config import Backend
@@ -142,7 +145,7 @@ def run_restore(context: Context, arguments: Namespace) -> Exit:
     path, settings = _located("restore", [word for word in arguments.words if word not in (_OVERWRITE, _PAUSED)])
 
     async def work(store: Store, history: History) -> tuple[int, list[str], list[str]]:
-        keys, sealing = Keys(settings.keyspace), _sealing(settings)
+        keys, sealing = Keys(settings.keyspace, FEATURE_KINDS), _sealing(settings)
         with Progress("lines restored:") as progress:
             done = await restore(
                 path, store, history, keys, overwrite=overwrite, progress=progress.update, paused_at=paused_at

@@ -28,3 +28,8 @@ def references(job: Job) -> set[Reference]:
         *[Reference("secret", name) for _, name in used_by(job)],
         *[Reference("calendar", name) for name in job.calendars],
     }
+
+
+def no_channel(name: str) -> str:
+    """Return the message for a channel that does not exist."""
+    return f"there is no channel {name!r}: dkron channel set {name} creates it"

@@ -1,0 +1,55 @@
+"""Finds what a server would lack in order to use a restored store."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from dkronpy.catalog.alert_kinds import CHANNELS
+from dkronpy.catalog.channels import Channels
+from dkronpy.catalog.keys import Keys
+from dkronpy.catalog.kinds import RecordKind
+from dkronpy.catalog.mirror import Versioned
+from dkronpy.catalog.provisions import Provisions
+from dkronpy.catalog.secrets import JobSecrets, Sealing
+from dkronpy.config import Settings
+from dkronpy.model.references import Reference, references
+from dkronpy.notify.owners import lender
+from dkronpy.store.contract import Store
+
+
+async def unreadable(store: Store, keys: Keys, sealing: Sealing) -> list[str]:
+    """Return the channels and secrets in the store that no key of `sealing` opens: `channel ops`, `secret db`."""
+    names: list[str] = []
+    for what, kind, owner in (
+        ("channel", keys.of(CHANNELS), Channels.owner),
+        ("secret", keys.secret, JobSecrets.owner),
+    ):
+        for name, record in (await _records(store, keys, kind)).items():
+            if (sealed := record.value.sealed) and not sealing.is_readable(owner.format(name), sealed):
+                names.append(f"{what} {name}")
+    return names
+
+
+async def lacks(store: Store, keys: Keys, settings: Settings) -> list[str]:
+    """Return warnings about the jobs in the store that rely on something that a server with these settings lacks."""
+    users: dict[Reference, list[str]] = {}
+    for name, job in (await _records(store, keys, keys.job)).items():
+        for reference in references(job.value):
+            users.setdefault(reference, []).append(name)
+    calendars, channels = await _records(store, keys, keys.calendar), await _records(store, keys, keys.of(CHANNELS))
+    return Provisions(
+        calendars={name for name, record in calendars.items() if record.value.calendar is not None},
+        channels=channels,
+        secrets=await _records(store, keys, keys.secret),
+        mail=bool(settings.mail_host or lender(channels, settings)),
+    ).warnings(users)
+
+
+async def _records(store: Store, keys: Keys, kind: RecordKind[str, Any]) -> dict[str, Versioned[Any]]:
+    """Return all records of a kind, by name."""
+    records: dict[str, Versioned[Any]] = {}
+    after = ""
+    while entries := (await store.list(f"{keys.root}{kind.name}/", after=after)).entries:
+        after = entries[-1].key
+        records |= {keys.split(entry.key)[1]: Versioned(kind.decode(entry.value), entry.revision) for entry in entries}
+    return records
