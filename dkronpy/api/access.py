@@ -11,6 +11,7 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from dkronpy.api.answers import Problem, no_job
+from dkronpy.api.pages import is_dashboard
 from dkronpy.catalog.chains import blockers
 from dkronpy.catalog.mirror import Change, Mirror, Versioned
 from dkronpy.model.access import EVERYTHING, Access, Need, Refusal, env_refusals, refusals
@@ -19,7 +20,6 @@ from dkronpy.model.fields import SpecError
 from dkronpy.model.job import Edit, Job
 from dkronpy.model.notification import Outage
 from dkronpy.model.silence import is_named
-from dkronpy.web.routes import is_dashboard
 
 # ---- What a request may do: the caller's roles, and what each route needs.
 #
@@ -27,7 +27,7 @@ from dkronpy.web.routes import is_dashboard
 # job leaves out what the caller may not see: it reads `Context.visibility(request)`.
 
 _Handler = TypeVar("_Handler", bound=Callable[..., Awaitable[web.StreamResponse]])
-_INSUFFICIENT: Final = {"WWW-Authenticate": 'Bearer realm="dkron", error="insufficient_scope"'}
+INSUFFICIENT: Final = {"WWW-Authenticate": 'Bearer realm="dkron", error="insufficient_scope"'}
 
 
 class Caller(NamedTuple):
@@ -112,18 +112,7 @@ def check_environment(request: web.Request, job: Job, env: Mapping[str, str]) ->
     refuse(env_refusals(caller(request).access, job, env))
 
 
-def check_silence(request: web.Request, mirror: Mirror, jobs: Iterable[str]) -> None:
-    """Raise Problem 403 unless the caller may run every job that these names and patterns could ever stand for."""
-    access = caller(request).access
-    for name in jobs:
-        stored = mirror.jobs.get(name)
-        if _covers(access, Need.RUN, name) or (stored is not None and access.allows(Need.RUN, name, stored.value)):
-            continue
-        detail = "your roles don't allow 'run' for all jobs that this silence can cover: name only your own jobs"
-        raise Problem(403, detail, headers=_INSUFFICIENT)
-
-
-def _covers(access: Access, need: Need, pattern: str) -> bool:
+def covers(access: Access, need: Need, pattern: str) -> bool:
     """Whether a role allows this for every job whose name fits the pattern."""
     roles = (role for role in access.roles if role.grants(need) and not (role.owners or role.metadata))
     return any(not role.jobs or is_named(pattern, role.jobs) for role in roles)
@@ -132,7 +121,7 @@ def _covers(access: Access, need: Need, pattern: str) -> bool:
 def refuse(errors: Sequence[Refusal]) -> None:
     """Raise Problem 403 if there are any."""
     if errors:
-        raise Problem(403, str(SpecError([*errors])), errors, headers=_INSUFFICIENT)
+        raise Problem(403, str(SpecError([*errors])), errors, headers=INSUFFICIENT)
 
 
 def forbidden(need: Need, job: str = "") -> Problem:
@@ -141,7 +130,7 @@ def forbidden(need: Need, job: str = "") -> Problem:
     return Problem(
         403,
         f"your roles don't allow {need.value!r} for {what}: GET /v1/whoami lists them; an administrator can add one",
-        headers=_INSUFFICIENT,
+        headers=INSUFFICIENT,
     )
 
 
@@ -197,7 +186,7 @@ class Visibility:
         if self.unlimited or "*" not in pattern:
             return self.sees(pattern)
         if pattern not in self._patterns:
-            covered = _covers(self.access, Need.VIEW, pattern)
+            covered = covers(self.access, Need.VIEW, pattern)
             self._patterns[pattern] = covered or any(is_named(name, (pattern,)) for name in self.jobs)
         return self._patterns[pattern]
 

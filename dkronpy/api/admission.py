@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import logging
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Final
 
 from aiohttp import web
@@ -13,12 +13,11 @@ from dkronpy.api.access import CALLER, EVERYBODY, caller, check_access, needs, r
 from dkronpy.api.answers import EXPECTED, Problem, problem
 from dkronpy.api.auth import Gate
 from dkronpy.api.callers import Callers, note_refusal
-from dkronpy.api.context import Services
-from dkronpy.api.external_runs import is_ping
+from dkronpy.api.context import Hooks, Services
 from dkronpy.api.links import is_use
+from dkronpy.api.pages import is_ping
 from dkronpy.api.requests import SAFE
 from dkronpy.api.senders import address_of
-from dkronpy.api.standby import check_writable
 from dkronpy.catalog.job_names import find_job
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.writing import ORIGIN
@@ -36,10 +35,11 @@ _ANY_PATH: Final = "/{unrouted:(?s:.*)}"
 class Admission:
     """Wraps the handlers themselves. aiohttp's middlewares and signals would add a tenth to the cost of a request."""
 
-    def __init__(self, services: Services, callers: Callers) -> None:
+    def __init__(self, services: Services, callers: Callers, hooks: Sequence[Hooks]) -> None:
         self._services = services
         self._mirror = services.mirror
         self._callers = callers
+        self._guards = [one.check_write for one in hooks]
         self._gate = Gate(services.settings)
         self._node = services.settings().node_name
 
@@ -84,7 +84,8 @@ class Admission:
                     if who is not EVERYBODY:
                         check_access(request, need, mirror)
                     if request.method not in SAFE:
-                        check_writable(request, services)
+                        for guard in self._guards:
+                            guard(request)
                     response = await handler(request)
                 except Exception as error:  # noqa: BLE001 - `_problem` logs those that it doesn't expect
                     response = self._problem(request, error).response()

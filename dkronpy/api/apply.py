@@ -24,7 +24,6 @@ from dkronpy.api.requests import decode, present, read_body
 from dkronpy.api.schedules import FireShape, next_fires
 from dkronpy.api.secrets import check_covered
 from dkronpy.api.shapes import JOB_FIELDS
-from dkronpy.catalog.alert_kinds import CHANNELS
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.catalog.writing import EditConflict, JobError, Owned
 from dkronpy.model.access import Need
@@ -123,7 +122,7 @@ class ApplyRoutes:
         visibility = self._context.visibility(request)
         calendars = self._context.calendars.keys() | wanted.calendars.keys()
         channels = self._context.surroundings_of(visibility).possible_channels(
-            {*self._mirror.table(CHANNELS), *wanted.channels}
+            {*self._context.channels, *wanted.channels}
         )
         checked, parts = await checked_jobs(self._context, visibility, wanted.jobs, calendars, channels, secrets)
         plans = {name: self._plan(*each, visibility) async for name, each in unhurried(checked.items(), _AT_ONCE)}

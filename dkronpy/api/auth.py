@@ -19,8 +19,8 @@ from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.x509.oid import ExtendedKeyUsageOID as Usage
 
 from dkronpy.api.answers import Problem
-from dkronpy.api.external_runs import is_ping
 from dkronpy.api.links import is_use
+from dkronpy.api.pages import is_dashboard, is_ping
 from dkronpy.api.requests import SAFE
 from dkronpy.api.senders import comes_from, peer
 from dkronpy.api.sign_in.routes import BROWSED
@@ -29,7 +29,6 @@ from dkronpy.loops import canonical_name, is_address
 from dkronpy.tls.outgoing import default_context
 from dkronpy.tls.pem import BadCertificate, PemFile, check_dates
 from dkronpy.tls.port import Expiry, Renewed
-from dkronpy.web.routes import is_dashboard
 
 log = logging.getLogger(__name__)
 

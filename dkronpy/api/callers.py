@@ -14,8 +14,8 @@ from dkronpy.api.access import CALLER, EVERYBODY, Caller, caller
 from dkronpy.api.answers import Problem
 from dkronpy.api.auth import is_own_page
 from dkronpy.api.context import Services
-from dkronpy.api.external_runs import is_ping
 from dkronpy.api.links import is_use
+from dkronpy.api.pages import is_ping
 from dkronpy.api.requests import SAFE, subject_of
 from dkronpy.api.senders import address_of
 from dkronpy.api.sign_in.people import Person, by_cookie, by_proxy, is_in

@@ -11,6 +11,7 @@ from aiohttp import web
 
 from dkronpy.api import answers
 from dkronpy.api.access import Visibility, by, needs
+from dkronpy.api.alert_surroundings import AlertSurroundings
 from dkronpy.api.answers import answer
 from dkronpy.api.context import Context
 from dkronpy.api.job_json import unhurried
@@ -30,6 +31,7 @@ from dkronpy.model.processors import NOTIFIERS
 from dkronpy.notify.facts import Facts, JobFacts
 from dkronpy.notify.http import NotSent
 from dkronpy.notify.kinds import Letter, courier_of
+from dkronpy.notify.messenger import Messenger
 from dkronpy.notify.owners import lender
 from dkronpy.notify.writing import write
 from dkronpy.planning.oncall.recipients import cluster_recipients, selects
@@ -99,11 +101,11 @@ PATIENCE: Final = 25
 
 
 class ChannelRoutes:
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, channels: Channels, messenger: Messenger) -> None:
         self._context = context
-        self._channels = context.services.catalog.channels
+        self._channels = channels
         self._mirror = context.services.mirror
-        self._messenger = context.services.messenger
+        self._messenger = messenger
         self._auditor = context.services.catalog.auditor
         self._now = context.services.now
         self._settings = context.services.settings
@@ -188,7 +190,7 @@ class ChannelRoutes:
         """Return a channel as users write it, without its secrets, so that writing it back changes nothing."""
         channel = record.channel
         if not visibility.unlimited:
-            channel = self._context.surroundings_of(visibility).seen_channel(channel)
+            channel = AlertSurroundings(self._context, visibility).seen_channel(channel)
             channel = msgspec.structs.replace(channel, rules=_rules_for(visibility, channel.rules))
         return {
             "name": name,

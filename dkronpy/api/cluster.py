@@ -14,6 +14,7 @@ from dkronpy.api.access import EVERYBODY, by, caller, needs
 from dkronpy.api.answers import Problem, answer, invalid
 from dkronpy.api.context import Context, Keyring
 from dkronpy.api.definitions import servers_before_shadows
+from dkronpy.api.pages import redirect, wants_page
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import MemberShape, Timestamp, member_shape, one_of, time_or_null
 from dkronpy.config.values import parse_key
@@ -29,7 +30,6 @@ from dkronpy.model.times import rfc3339
 from dkronpy.model.unknown_fields import check_names
 from dkronpy.schedule import ScheduleError
 from dkronpy.schedule.zones import default_zone, zone
-from dkronpy.web.routes import redirect, wants_page
 
 # ---- The node and its cluster: index, leader, members, draining nodes, and leaving the cluster.
 

@@ -13,6 +13,7 @@ from dkronpy.api.answers import Problem, answer, invalid, no_job
 from dkronpy.api.comparison_shapes import comparison_shape, details_shape
 from dkronpy.api.context import Context
 from dkronpy.api.requests import duration, read_body
+from dkronpy.catalog.comparisons import Comparisons
 from dkronpy.catalog.moves import move_of, roots_of
 from dkronpy.comparing.assessing import AGREED_FOR, NO_COUNTERPART, Assessment, assess, following
 from dkronpy.model.access import Need
@@ -32,10 +33,10 @@ class _Observed(msgspec.Struct, forbid_unknown_fields=True):
 
 
 class ComparisonRoutes:
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, comparisons: Comparisons) -> None:
         self._context = context
         self._mirror = context.services.mirror
-        self._comparisons = context.services.catalog.comparisons
+        self._comparisons = comparisons
 
     def routes(self) -> list[web.RouteDef]:
         return [

@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from aiohttp import web
 
 from dkronpy.api.access import Visibilities, Visibility, caller
 from dkronpy.api.answers import Problem, no_job
 from dkronpy.api.execution_reader import ExecutionReader
-from dkronpy.api.job_json import JobJson
+from dkronpy.api.job_json import ExtraFields, JobJson
+from dkronpy.api.shapes import ToldShape
 from dkronpy.api.streams import Streams
 from dkronpy.api.surroundings import Surroundings
-from dkronpy.catalog.alert_kinds import CHANNELS
 from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.mirror import Mirror, Versioned
 from dkronpy.catalog.provisions import Provisions
@@ -25,15 +25,15 @@ from dkronpy.metrics import Metrics
 from dkronpy.model.access import Need
 from dkronpy.model.calendar import Calendar
 from dkronpy.model.drill import Condition, Strike
-from dkronpy.model.job import Job
+from dkronpy.model.job import Edit, Job
 from dkronpy.model.member import Member, Peer
 from dkronpy.model.pasted import PastedCrontab, PastedLines
-from dkronpy.model.records import SourceReport
+from dkronpy.model.records import Pause, SourceReport
 from dkronpy.notify.messenger import Messenger
-from dkronpy.notify.owners import lender
 from dkronpy.planning.exclusions import Exclusions
 from dkronpy.replication.advice import ClusterView
 from dkronpy.replication.files import Membership
+from dkronpy.schedule.wording import Clock
 
 # ---- The parts of the agent that the API uses.
 
@@ -125,6 +125,63 @@ class Services:
     """Converts a crontab, given the existing jobs. Raises SpecError."""
 
 
+# ---- What features add to the core's routes.
+
+
+class Question(NamedTuple):
+    """What a caller wants explained: a `run` of a job, or else the time `at` (ns), or else the job's newest trouble."""
+
+    visibility: Visibility
+    job: Job
+    edits: Sequence[Edit]
+    run: int
+    at: int | None
+    now: int
+    show: Clock
+
+
+class Hooks:
+    """A feature overrides those that it needs. The defaults add nothing."""
+
+    def job_fields(self) -> ExtraFields | None:
+        return None
+
+    def job_filters(self, request: web.Request) -> Iterable[Callable[[Job], bool]]:
+        """Return the tests that the query sets for the jobs in a list. Raises Problem 400."""
+        return ()
+
+    def channels(self) -> Collection[str]:
+        """Return the channels that jobs can name."""
+        return ()
+
+    def attracted(self, job: Job) -> Iterable[str]:
+        """Return the channels that hear of a job because of what it says about itself, such as its owner."""
+        return ()
+
+    def lends_mail_server(self, settings: Settings) -> bool:
+        """Whether the owners of jobs can get mail although the settings name no mail server."""
+        return False
+
+    def alarms(self) -> Iterable[str]:
+        """Return the names of the cluster's open alarms."""
+        return ()
+
+    async def told(self, context: Context, question: Question) -> ToldShape | None:
+        """Return who was told of a job's trouble; None if none is on record."""
+        return None
+
+    def check_write(self, request: web.Request) -> None:
+        """Raise Problem to refuse a request that may change something."""
+
+    def dormant(self) -> bool:
+        """Whether another cluster is in charge of the jobs and their links."""
+        return False
+
+    def pause(self) -> Pause | None:
+        """Return a pause that people are shown instead of the stored one."""
+        return None
+
+
 # ---- What the API builds from them.
 
 
@@ -137,6 +194,7 @@ class Context:
     executions: ExecutionReader
     streams: Streams
     visibilities: Visibilities
+    hooks: Sequence[Hooks]
 
     def visibility(self, request: web.Request) -> Visibility:
         """Return what the request's caller may see."""
@@ -147,7 +205,10 @@ class Context:
         return self.surroundings_of(self.visibility(request))
 
     def surroundings_of(self, visibility: Visibility) -> Surroundings:
-        return Surroundings(visibility, self.services.mirror, self.services.cluster.members)
+        return Surroundings(visibility, self.services.mirror, self.services.cluster.members, self.attracted)
+
+    def attracted(self, job: Job) -> list[str]:
+        return [name for hooks in self.hooks for name in hooks.attracted(job)]
 
     def usable_secrets(self, request: web.Request, need: Need = Need.EDIT) -> frozenset[str]:
         """Return the names of the secrets that the caller may change, and use in jobs. With `Need.VIEW`, those that it
@@ -170,8 +231,28 @@ class Context:
     def provisions(self) -> Provisions:
         """What the cluster has for its jobs now."""
         mirror, settings = self.services.mirror, self.services.settings()
-        mail = bool(settings.mail_host or lender(mirror.table(CHANNELS), settings))
-        return Provisions(self.calendars, mirror.table(CHANNELS), mirror.secrets, mail)
+        mail = bool(settings.mail_host or any(hooks.lends_mail_server(settings) for hooks in self.hooks))
+        return Provisions(self.calendars, self.channels, mirror.secrets, mail)
+
+    @property
+    def channels(self) -> Collection[str]:
+        """The names of the existing channels. At most one feature has any."""
+        for hooks in self.hooks:
+            if names := hooks.channels():
+                return names
+        return ()
+
+    @property
+    def dormant(self) -> bool:
+        return any(hooks.dormant() for hooks in self.hooks)
+
+    @property
+    def shown_pause(self) -> Pause | None:
+        """The newest pause as people are told of it."""
+        for hooks in self.hooks:
+            if (pause := hooks.pause()) is not None:
+                return pause
+        return None if (stored := self.services.mirror.pause) is None else stored.value
 
     def jobs(self, request: web.Request) -> list[Versioned[Job]]:
         """Return the jobs that the request's caller may see, sorted by name."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Set
+from collections.abc import Callable, Sequence, Set
 from typing import Any, Final
 
 import msgspec
@@ -19,7 +19,8 @@ from dkronpy.api.requests import json_object
 from dkronpy.api.schedules import FireShape, description, next_fires
 from dkronpy.model.access import Need
 from dkronpy.model.fields import SpecError, validated
-from dkronpy.model.pasted import PastedCrontab, PastedLine
+from dkronpy.model.job import Job
+from dkronpy.model.pasted import PastedCrontab, PastedLine, PastedLines
 from dkronpy.model.unknown_fields import unknown_fields
 from dkronpy.planning.fires import compiled
 from dkronpy.schedule import ScheduleError
@@ -64,9 +65,11 @@ class CrontabPreviewShape(msgspec.Struct, frozen=True):
 
 
 class CrontabRoutes:
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, read_crontab: Callable[[PastedCrontab, Sequence[Job]], PastedLines]) -> None:
         self._context = context
         self._services = context.services
+        self._read_crontab = read_crontab
+        """Converts a crontab, given the existing jobs. Raises SpecError."""
 
     def routes(self) -> list[web.RouteDef]:
         return [web.post("/v1/crontab/preview", self.preview)]
@@ -83,7 +86,7 @@ class CrontabRoutes:
             raise invalid(("timezone", str(error))) from None
         visibility = self._context.visibility(request)
         stored = [job.value for job in visibility.jobs.values()]
-        system, cron, question, lines = await asyncio.to_thread(self._services.read_crontab, pasted, stored)
+        system, cron, question, lines = await asyncio.to_thread(self._read_crontab, pasted, stored)
         uses = Counter(line.job.get("name") for line in lines)
         secrets = self._context.usable_secrets(request)
         shapes = [

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Annotated, Any, Final
 
 import msgspec
@@ -110,10 +110,12 @@ class DrillResultShape(msgspec.Struct, frozen=True):
 
 
 class DrillRoutes:
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, ask_server: Callable[[Member, Strike | None], Awaitable[Condition]]) -> None:
         self._context = context
         self._services = context.services
         self._mirror = context.services.mirror
+        self._ask_server = ask_server
+        """Returns a server's condition, and gives it the strike, if any. Raises ConnectionError."""
 
     def routes(self) -> list[web.RouteDef]:
         return [web.post("/v1/drill", self.begin), web.get("/v1/drill", self.result)]
@@ -128,7 +130,7 @@ class DrillRoutes:
         if not server.alive:
             return Condition(0, ("it is not alive",))
         try:
-            return await self._services.ask_server(server, strike)
+            return await self._ask_server(server, strike)
         except ConnectionError as error:
             return Condition(0, (f"it can't be asked: {error}",))
 
@@ -173,7 +175,7 @@ class DrillRoutes:
             raise Problem(409, f"another drill is under way: wait for it, or end it by deleting the job {PROBE}")
         if len(conditions) < 2:
             raise Problem(409, "the cluster has no other server that could take over: add servers first")
-        if mirror.shown_pause is not None and mirror.shown_pause.holds:
+        if (pause := self._context.shown_pause) is not None and pause.holds:
             raise Problem(409, "all scheduling is paused, so a drill would show nothing: resume it first")
         if faults := [f"{name}: {fault}" for name, condition in conditions.items() for fault in condition.faults]:
             raise Problem(409, f"the cluster is not healthy, so repair it first. {'; '.join(faults)}")

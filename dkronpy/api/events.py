@@ -6,6 +6,7 @@ import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Final, NamedTuple
 from urllib.parse import unquote
 
@@ -14,6 +15,7 @@ from msgspec.structs import asdict
 
 from dkronpy.api.access import Visibility, needs
 from dkronpy.api.activity import act_shape, sees_act, sees_values
+from dkronpy.api.alert_surroundings import AlertSurroundings
 from dkronpy.api.answers import encode, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.notifications import seen_part
@@ -68,7 +70,7 @@ class EventJson:
     def __init__(self, context: Context) -> None:
         self._mirror = context.services.mirror
         self._job_json = context.job_json
-        self._surroundings = context.surroundings_of
+        self._surroundings = partial(AlertSurroundings, context)
 
     def version(self, change: Change, visibility: Visibility) -> Version | None:
         """Return what somebody may know of a change; None if nothing."""

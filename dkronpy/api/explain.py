@@ -10,14 +10,13 @@ from aiohttp import web
 
 from dkronpy.api.access import needs
 from dkronpy.api.answers import answer, invalid
-from dkronpy.api.context import Context
+from dkronpy.api.context import Context, Question
 from dkronpy.api.explain_records import Moment, Moments, by_run, due_time
-from dkronpy.api.explain_troubles import ToldShape, Troubles
 from dkronpy.api.explain_words import Told, Verdict, no_fire, no_job, of_run, paused, person, standing, tags_of
 from dkronpy.api.graph import counting
 from dkronpy.api.placement import candidates_of
 from dkronpy.api.requests import integer, switch, time
-from dkronpy.api.shapes import ExecutionRecord, Timestamp, execution_shape, time_or_null, without_output
+from dkronpy.api.shapes import ExecutionRecord, Timestamp, ToldShape, execution_shape, time_or_null, without_output
 from dkronpy.catalog.job_names import state_of
 from dkronpy.history.contract import Query
 from dkronpy.model.access import Need
@@ -27,13 +26,13 @@ from dkronpy.model.job import CatchupPolicy, Concurrency, Edit, Job
 from dkronpy.model.records import Pause
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import MINUTE, SECOND, format_duration
-from dkronpy.notify.message import Clock, clock_in
 from dkronpy.planning.backlog import is_decided
 from dkronpy.planning.fires import last_fire, next_fire, readable_schedule
 from dkronpy.planning.missing_nodes import lacking, last_node, listed
 from dkronpy.planning.run import Run
 from dkronpy.planning.targeting import MatchingNodes
 from dkronpy.schedule import ScheduleError
+from dkronpy.schedule.wording import Clock, clock_in
 from dkronpy.schedule.zones import zone
 
 MAX_AROUND: Final = 20
@@ -128,11 +127,9 @@ class ExplainRoutes:
             told = told._replace(more=f"{told.more} In addition, {asked}.".strip())
         words = " ".join(filter(None, (f"{show(due or moment.start)}: {told.words}.", told.more)))
         job, edit = moment.job, moment.edit
-        troubles = Troubles(self._context, visibility, stored.value)
-        if run or (given is not None and moment.executions):
-            trouble = await troubles.of_run(run or moment.run[0].group)
-        else:
-            trouble = await troubles.newest(now) if given is None else troubles.blocked(moment.end - 1)
+        if not run and given is not None and moment.executions:
+            run = moment.run[0].group
+        question = Question(visibility, stored.value, edits, run, None if given is None else moment.end - 1, now, show)
         shapes = [execution_shape(execution, None, with_output=False) for execution in moment.executions]
         return answer(
             request,
@@ -154,9 +151,15 @@ class ExplainRoutes:
                 state=_state(moment.run) if moment.executions else None,
                 before=await self._before(name, moment, around, now, show) if around else [],
                 after=await self._after(stored.value, moment, around, now, show) if around else [],
-                told=None if trouble is None else await troubles.told(trouble, edits, now, show),
+                told=await self._who_was_told(question),
             ),
         )
+
+    async def _who_was_told(self, question: Question) -> ToldShape | None:
+        for hooks in self._context.hooks:
+            if (told := await hooks.told(self._context, question)) is not None:
+                return told
+        return None
 
     def _told(self, name: str, edits: Sequence[Edit], found: Moment, now: int, show: Clock) -> Told:
         job = found.job
@@ -174,7 +177,7 @@ class ExplainRoutes:
 
     @property
     def _pause(self) -> Pause | None:
-        return self._mirror.shown_pause
+        return self._context.shown_pause
 
     def _asked(self, name: str, found: Moment, show: Clock) -> str:
         """Describe the triggers for that time whose runs have not started: `anna has asked for a run on …`."""

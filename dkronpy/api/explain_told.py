@@ -6,10 +6,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from enum import StrEnum
 from typing import Final, NamedTuple
 
 from dkronpy.api.explain_words import person
+from dkronpy.api.shapes import Hearing
 from dkronpy.model.channel import Channel, ChannelRecord
 from dkronpy.model.execution import Execution, Reason, State
 from dkronpy.model.explanation import REPLACED
@@ -18,27 +18,15 @@ from dkronpy.model.notification import Event, Notification, Occasion, Outage, Pr
 from dkronpy.model.silence import Silence
 from dkronpy.model.told import Heard
 from dkronpy.model.units import DAY, HOUR, MINUTE
-from dkronpy.notify.message import Clock, counted, sentence
+from dkronpy.notify.message import counted, sentence
 from dkronpy.planning.oncall.outbox import KEPT, MAX_KEPT
 from dkronpy.planning.oncall.recipients import missing, recipients
 from dkronpy.planning.oncall.silences import silencing, silent_until
 from dkronpy.planning.run import Run
+from dkronpy.schedule.wording import Clock
 
 _ON_PURPOSE: Final = frozenset({Reason.EXCLUDED, Reason.CANCELLED, Reason.DELETED, Reason.DISABLED})
 _OVERLAPS: Final = frozenset({Reason.OVERLAP, Reason.QUEUE_FULL, Reason.SUPERSEDED})
-
-
-class Hearing(StrEnum):
-    """What a receiver has heard of a job's trouble. `knew`: from an earlier message. `waiting`: the message is not due
-    yet, or is held back. `not_told`: a rule or the job's definition says so. `unknown`: the records don't say."""
-
-    TOLD = "told"
-    KNEW = "knew"
-    WAITING = "waiting"
-    UNDELIVERED = "undelivered"
-    SILENCED = "silenced"
-    NOT_TOLD = "not_told"
-    UNKNOWN = "unknown"
 
 
 class Answer(NamedTuple):

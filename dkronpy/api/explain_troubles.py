@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Annotated, Final
+from typing import Final
 
-import msgspec
 from msgspec.structs import replace
 
 from dkronpy.api.access import Visibility
 from dkronpy.api.activity import first_id, newest_acts
+from dkronpy.api.alert_surroundings import AlertSurroundings
 from dkronpy.api.context import Context
 from dkronpy.api.explain_records import by_run, due_time
-from dkronpy.api.explain_told import Hearing, Inquiry, Records, Streak, Trouble, subjects_of
-from dkronpy.api.shapes import Timestamp
+from dkronpy.api.explain_told import Inquiry, Records, Streak, Trouble, subjects_of
+from dkronpy.api.shapes import ToldReceiverShape, ToldShape
 from dkronpy.catalog.alert_kinds import CHANNELS, NOTIFICATIONS, SILENCES
 from dkronpy.catalog.chains import blockers
 from dkronpy.catalog.job_names import state_of
@@ -26,33 +26,12 @@ from dkronpy.model.notification import Outage
 from dkronpy.model.silence import Silence
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import MINUTE
-from dkronpy.notify.message import Clock
 from dkronpy.planning.run import Run
+from dkronpy.schedule.wording import Clock
 
 _MOST: Final = 1000
 """How many executions are read on each side of a run, and how many acts."""
 _FAILURES: Final = frozenset({State.FAILED, State.TIMED_OUT, State.KILLED, State.LOST, State.MISSED})
-
-
-class ToldReceiverShape(msgspec.Struct, frozen=True):
-    """What one receiver has heard of a job's trouble, and why."""
-
-    channel: str
-    """A channel or `owner`. Empty if the explanation holds for everybody."""
-    state: Annotated[Hearing, msgspec.Meta(title="Hearing")]
-    explanation: str
-
-
-class ToldShape(msgspec.Struct, frozen=True):
-    """Who was told that a run went wrong or that the job is blocked, and why the others were not."""
-
-    at: Timestamp
-    """When the run was due, or since when the job is blocked."""
-    run_id: str
-    """Empty if the job is blocked."""
-    about: str
-    """The trouble in a few words."""
-    receivers: list[ToldReceiverShape]
 
 
 class Troubles:
@@ -154,7 +133,7 @@ class Troubles:
         audited = audited_silences(reversed(acts)).items()
         silences = {id: one for id, one in audited if not one.until_success or one.since > worked}
         silences |= {id: stored.value for id, stored in self._mirror.table(SILENCES).items()}
-        seen = self._context.surroundings_of(self._visibility).sees_silence
+        seen = AlertSurroundings(self._context, self._visibility).sees_silence
         made = (one for one in silences.values() if one.since <= time and one.job in ("", self._job.name))
         return [one if seen(one) else replace(one, by="", reason="") for one in made]
 

@@ -11,15 +11,14 @@ from dkronpy.api.graph import follows
 from dkronpy.api.schedules import description
 from dkronpy.model.dependency import Dependency
 from dkronpy.model.execution import Execution, ParentRun, Reason, State, Trigger
-from dkronpy.model.explanation import VERBS, advice, why
+from dkronpy.model.explanation import VERBS, advice, failure, why
 from dkronpy.model.job import Edit, Job
 from dkronpy.model.records import Pause
 from dkronpy.model.units import SECOND, format_duration
-from dkronpy.notify.message import Clock, span
-from dkronpy.notify.one_job import failure
 from dkronpy.planning.backlog import fire_between
 from dkronpy.planning.fires import readable_schedule
 from dkronpy.planning.run import Run
+from dkronpy.schedule.wording import Clock, span
 
 _NAMED: Final = 5
 """How many nodes are named."""

@@ -11,6 +11,7 @@ from aiohttp import web
 from dkronpy.api.access import by, needs
 from dkronpy.api.answers import Problem, answer, invalid
 from dkronpy.api.context import Context
+from dkronpy.api.pages import PING, SIGNAL
 from dkronpy.api.requests import integer, json_object, read_body
 from dkronpy.api.senders import address_of
 from dkronpy.model.access import Need
@@ -80,9 +81,6 @@ def _named(request: web.Request) -> tuple[str, str]:
 #
 # The key stands for a token, and names one job. It is part of the path, which is never logged.
 
-PING: Final = "/v1/ping/{key}"
-"""The route that needs no token."""
-SIGNAL: Final = f"{PING}/{{signal}}"
 MAX_PING_OUTPUT: Final = 100_000
 """How many bytes at the end of a request's body are kept."""
 _RUN: Final = re.compile(r"[A-Za-z0-9-]{0,59}")
@@ -167,9 +165,3 @@ async def _end_of_body(request: web.Request) -> tuple[bytes, int]:
         kept += data
         del kept[:-MAX_PING_OUTPUT]
     return bytes(kept), size
-
-
-def is_ping(request: web.Request) -> bool:
-    """Whether the request is a ping. It needs no token, and its path is a secret."""
-    resource = request.match_info.route.resource
-    return resource is not None and resource.canonical in (PING, SIGNAL)

@@ -17,8 +17,7 @@ from dkronpy.api.context import Context
 from dkronpy.api.requests import switch
 from dkronpy.catalog.chains import blockers
 from dkronpy.catalog.job_names import open_runs, state_of
-from dkronpy.catalog.mirror import Mirror, Versioned
-from dkronpy.catalog.moves import move_of
+from dkronpy.catalog.mirror import Versioned
 from dkronpy.model.access import Need
 from dkronpy.model.job import Job, JobStatus
 
@@ -69,7 +68,7 @@ def selected(request: web.Request, context: Context) -> list[Versioned[Job]]:
     """Return the jobs that the caller may see and that match all filters in the query, sorted by name. Raises Problem
     400."""
     jobs = context.jobs(request)
-    tests = [*_texts(request), *_states(request, context.services.mirror)]
+    tests = [*_texts(request), *_states(request, context)]
     if words := request.query.get("search", "").lower().split():
         tests.append(lambda job: _has_all(context.job_json.text(job), words))
     return [stored for stored in jobs if all(test(stored.value) for test in tests)] if tests else jobs
@@ -93,8 +92,9 @@ def _texts(request: web.Request) -> list[_Test]:
     return tests
 
 
-def _states(request: web.Request, mirror: Mirror) -> list[_Test]:
+def _states(request: web.Request, context: Context) -> list[_Test]:
     """Return the tests of how the jobs are doing."""
+    mirror = context.services.mirror
     tests: list[_Test] = []
     if text := request.query.get("status", ""):
         if text not in _STATUSES:
@@ -105,8 +105,7 @@ def _states(request: web.Request, mirror: Mirror) -> list[_Test]:
         tests.append(lambda job: job.disabled is disabled)
     if (shadow := switch(request, "shadow")) is not None:
         tests.append(lambda job: job.shadow is shadow)
-    if (counterpart := switch(request, "counterpart")) is not None:
-        tests.append(lambda job: (move_of(mirror, job.name) is not None) is counterpart)
+    tests += (test for hooks in context.hooks for test in hooks.job_filters(request))
     if (outage := switch(request, "outage")) is not None:
         tests.append(lambda job: (job.name in mirror.outages) is outage)
     if (flapping := switch(request, "flapping")) is not None:

@@ -3,18 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence, Set
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 from dkronpy.api.access import Visibility
 from dkronpy.api.answers import encode
 from dkronpy.api.shapes import job_shape
-from dkronpy.catalog.alert_kinds import SILENCES
 from dkronpy.catalog.chains import blockers, jobs_below
 from dkronpy.catalog.job_names import open_runs, state_of
 from dkronpy.catalog.mirror import Change, Mirror, Versioned
-from dkronpy.catalog.silences import ActiveSilences
 from dkronpy.model.hidden_options import shown_options
 from dkronpy.model.job import Job, JobState
 from dkronpy.planning.exclusions import Exclusions, early_fires
@@ -30,6 +28,15 @@ _SLICE: Final = 500
 _Item = TypeVar("_Item")
 NEVER: Final = 1 << 63
 """A time (ns) that never comes."""
+
+
+class ExtraFields(NamedTuple):
+    """The fields that a feature sets in the JSON of jobs. They are cached `until` that time (ns), or until a record of
+    the `kind` with that name changes."""
+
+    of: Callable[[str, JobState], Mapping[str, object]]
+    until: int
+    kind: str
 
 
 @dataclass(slots=True)
@@ -57,29 +64,36 @@ class JobJson:
         self.version = 0
         """Increases whenever the JSON of a job changes."""
         self.exclusions = self._read_calendars()
-        self._silences: ActiveSilences | None = None
+        self._sources: Sequence[Callable[[], ExtraFields | None]] = ()
+        self._extras: list[ExtraFields] = []
+        self._extra_kinds: set[str] = set()
+        self._extras_until = 0
         mirror.subscribe(self._changed)
 
-    def silences(self) -> ActiveSilences:
-        """Return the silences that apply now. If these are others than before, drop the JSON of all jobs."""
-        silences = self._silences
-        if silences is None or (silences.until is not None and silences.until <= self._now()):
-            silences = self._silences = ActiveSilences(self._mirror.table(SILENCES), self._now())
-            self._lists.clear()
-            self.version += 1
-            for view in self._views.values():
-                view.body = None
-        return silences
+    def extend(self, sources: Sequence[Callable[[], ExtraFields | None]]) -> None:
+        """Give all jobs the fields that these return."""
+        self._sources, self._extras_until = sources, 0
+
+    def _renew_extras(self) -> None:
+        """Ask for the extra fields again, and drop the JSON of all jobs."""
+        self._extras = [extra for source in self._sources if (extra := source()) is not None]
+        self._extra_kinds = {extra.kind for extra in self._extras}
+        self._extras_until = min((extra.until for extra in self._extras), default=NEVER)
+        self._lists.clear()
+        self.version += 1
+        for view in self._views.values():
+            view.body = None
 
     def body(self, stored: Versioned[Job], hidden: Set[str] = frozenset()) -> bytes:
         """Return the JSON of this revision of a job together with its current state. It leaves out the names of
         other jobs that are `hidden`."""
-        self.silences()
+        now = self._now()
+        if now >= self._extras_until:
+            self._renew_extras()
         name = stored.value.name
         view = self._views.get(name)
         if view is None or view.revision != stored.revision:
             view = self._view(stored)
-        now = self._now()
         if view.body is None or now >= view.until:
             state = state_of(self._mirror, name)
             self._advance(view, stored.value, state, now)
@@ -88,21 +102,18 @@ class JobJson:
 
     def _encoded(self, view: _View, job: Job, state: JobState, hidden: Set[str] = frozenset()) -> bytes:
         runs = list(open_runs(self._mirror, job.name))
-        silences = self.silences()
-        taker = silences.taker(job.name)
-        return encode(
-            job_shape(
-                job,
-                state,
-                children=self._mirror.dependents.get(job.name, set()) - hidden,
-                next=None if state.spent else view.next,
-                running=len(runs),
-                waiting=sum(run.waits for run in runs),
-                silenced=silences.of(job.name, state) != "",
-                taken_by="" if taker is None else taker.by,
-                blocked_by=blockers(self._mirror, job) - hidden,
-            )
+        shape = job_shape(
+            job,
+            state,
+            children=self._mirror.dependents.get(job.name, set()) - hidden,
+            next=None if state.spent else view.next,
+            running=len(runs),
+            waiting=sum(run.waits for run in runs),
+            blocked_by=blockers(self._mirror, job) - hidden,
         )
+        for extra in self._extras:
+            shape.update(extra.of(job.name, state))
+        return encode(shape)
 
     def next(self, stored: Versioned[Job]) -> int | None:
         """Return the job's next fire (ns); None if it has none."""
@@ -146,10 +157,12 @@ class JobJson:
 
     async def all(self, visibility: Visibility) -> bytes:
         """Return a JSON array of all jobs that are visible, sorted by name."""
-        self.silences()
+        now = self._now()
+        if now >= self._extras_until:
+            self._renew_extras()
         limited = None if visibility.unlimited else visibility
         until, body = self._lists.get(limited, (0, b""))
-        if self._now() < until:
+        if now < until:
             return body
         version, jobs = self.version, self.jobs(visibility)
         body = await self.array(jobs, limited)
@@ -200,12 +213,12 @@ class JobJson:
                     self._texts.clear()
                 case "timezone":
                     self._views.clear()
-                    self._silences = None
+                    self._extras_until = 0
                 case "cursor" if change.old and change.new and change.new.time < change.old.time:
                     self._views.clear()  # the clock was ahead and has been corrected
-                    self._silences = None
-                case "silences":
-                    self._silences = None
+                    self._extras_until = 0
+                case kind if kind in self._extra_kinds:
+                    self._extras_until = 0
                 case _:
                     continue
             if change.name in self._mirror.dependents:

@@ -32,7 +32,6 @@ from dkronpy.api.requests import (
 )
 from dkronpy.api.shapes import JOB_FIELDS, triggered
 from dkronpy.api.surroundings import Surroundings
-from dkronpy.catalog.alert_kinds import CHANNELS
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.jobs import Written, parent_errors
 from dkronpy.catalog.mirror import Versioned
@@ -236,7 +235,7 @@ class JobRoutes:
             now=self._now(),
             old=old,
             calendars=self._context.calendars,
-            channels=surroundings.possible_channels(self._mirror.table(CHANNELS)),
+            channels=surroundings.possible_channels(self._context.channels),
             secrets=self._context.usable_secrets(request),
             parents=lambda job: parent_errors(self._mirror, job, self._context.visibility(request).sees_parent),
             members=self._context.services.cluster.members,

@@ -1,89 +1,40 @@
-"""The routes for a cluster that grows: how to start another node, and where jobs without tags run then."""
+"""GET /v1/join-command: how to start another node."""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
-from typing import Final
 
-import msgspec
 from aiohttp import web
 
 from dkronpy.api.access import by, needs
-from dkronpy.api.answers import Problem, answer, invalid
-from dkronpy.api.context import Context
+from dkronpy.api.answers import Problem, answer
+from dkronpy.api.context import Cluster, Context
 from dkronpy.api.join_command import NoPlace, join_command
-from dkronpy.api.requests import json_object, switch
-from dkronpy.catalog.alert_kinds import GROWTH
-from dkronpy.catalog.writing import JobNotFound
+from dkronpy.api.requests import switch
 from dkronpy.model.access import Need
 from dkronpy.model.activity import Action, ObjectKind
-from dkronpy.model.fields import SpecError, validated
-from dkronpy.model.job import Job
 from dkronpy.model.member import Member
-from dkronpy.model.requests import Placement, UntaggedRequest
-from dkronpy.model.unknown_fields import unknown_fields
-from dkronpy.model.untagged import ALARM, ANY_SERVER, Growth, is_alone, is_untagged, multiplied, obstacle
-
-MOST_CHANGED: Final = 500
-"""The most jobs that one request changes."""
-_AT_ONCE: Final = 25
 
 
-class UntaggedJobShape(msgspec.Struct, frozen=True, gc=False):
-    """A job without tags that was made for a single node."""
-
-    name: str
-    obstacle: str
-    """Why `one` can't change it, and what to do instead; else empty."""
-
-
-class UntaggedShape(msgspec.Struct, frozen=True):
-    """The jobs that run more than once when a cluster of one node grows."""
-
-    nodes: list[str]
-    """The nodes that are alive."""
-    jobs: list[UntaggedJobShape]
-    """With one node, all jobs without tags. With several, those from the time when there was one, unless somebody has
-    chosen `all` for them."""
-
-
-class UntaggedChoiceShape(msgspec.Struct, frozen=True):
-    """What a choice for jobs without tags has done."""
-
-    jobs: list[str]
-    """The jobs that run once from now on, or with `all`, that stay on every node."""
-    unchanged: list[UntaggedJobShape]
-    """The jobs that `one` can't change."""
-    more: bool
-    """Whether there are too many jobs for one request, so that it has to be repeated."""
+def nodes_of(cluster: Cluster) -> list[Member]:
+    """Return the members that run jobs. A plain serf member does not."""
+    return [member for member in cluster.members() if "dkron_server" in member.tags]
 
 
 class JoiningRoutes:
     def __init__(self, context: Context) -> None:
-        self._context = context
         self._services = context.services
-        self._mirror = context.services.mirror
         self._catalog = context.services.catalog
 
     def routes(self) -> list[web.RouteDef]:
-        return [
-            web.get("/v1/join-command", self.command),
-            web.get("/v1/untagged", self.untagged),
-            web.post("/v1/untagged", self.choose),
-        ]
-
-    def _nodes(self) -> list[Member]:
-        """Return the members that run jobs. A plain serf member does not."""
-        return [member for member in self._services.cluster.members() if "dkron_server" in member.tags]
-
-    # ---- the command line of a new node
+        return [web.get("/v1/join-command", self.command)]
 
     @needs(Need.ADMIN)
     async def command(self, request: web.Request) -> web.Response:
         agent, key = bool(switch(request, "agent")), await self._key()
+        nodes = nodes_of(self._services.cluster)
         try:
-            command = await asyncio.to_thread(join_command, self._services.settings(), self._nodes(), key, agent=agent)
+            command = await asyncio.to_thread(join_command, self._services.settings(), nodes, key, agent=agent)
         except NoPlace as error:
             raise Problem(409, str(error)) from None
         self._catalog.auditor.note(by(request), Action.READ, ObjectKind.KEYRING, detail="for a new node")
@@ -100,61 +51,3 @@ class JoiningRoutes:
         if len(in_use) > 1:
             raise Problem(409, "the nodes encrypt with different keys: finish the change with dkron keyring use")
         return in_use[0]
-
-    # ---- jobs without tags
-
-    @needs(Need.VIEW_ALL)
-    async def untagged(self, request: web.Request) -> web.Response:
-        nodes = self._nodes()
-        jobs = [UntaggedJobShape(job.name, obstacle(job, nodes)) for job in self._to_decide()]
-        return answer(request, UntaggedShape([node.name for node in nodes if node.alive], jobs))
-
-    @needs(Need.ADMIN)
-    async def choose(self, request: web.Request) -> web.Response:
-        """Make the jobs run once, or accept that they run on every node. End the alarm if nothing is left of it."""
-        body = await json_object(request)
-        if unknown := unknown_fields(UntaggedRequest, body):
-            raise SpecError(unknown)
-        wanted = validated(UntaggedRequest, body)
-        if wanted.run_on is Placement.ONE:
-            return answer(request, await self._run_once(wanted.jobs, by(request)))
-        if wanted.jobs:
-            raise invalid(("jobs", "can't be given with all: choose one for the others first, then all for the rest"))
-        jobs = self._to_decide()
-        if jobs:
-            await self._catalog.alarms.accept_untagged(max(job.created for job in jobs), by=by(request))
-        await self._catalog.alarms.end(ALARM, "Jobs without tags are meant to run on every node.")
-        return answer(request, UntaggedChoiceShape([job.name for job in jobs], [], more=False))
-
-    def _to_decide(self) -> list[Job]:
-        """Return the jobs that a choice is about, by name."""
-        jobs = (job.value for job in self._context.job_json.jobs())
-        if is_alone(self._nodes()):
-            return [*filter(is_untagged, jobs)]
-        growth = self._mirror.get(GROWTH, None)
-        return (Growth() if growth is None else growth.value).undecided(jobs)
-
-    async def _run_once(self, named: Sequence[str], who: str) -> UntaggedChoiceShape:
-        """Give tags to the named jobs that have none, or else to all that a choice is about."""
-        nodes = self._nodes()
-        jobs = [self._context.job(name).value for name in dict.fromkeys(named)] or self._to_decide()
-        obstacles = {job.name: obstacle(job, nodes) for job in jobs if is_untagged(job)}
-        names = [name for name, why in obstacles.items() if not why]
-        changed: list[str] = []
-        for start in range(0, min(len(names), MOST_CHANGED), _AT_ONCE):
-            part = names[start : start + _AT_ONCE]
-            changed += filter(None, await asyncio.gather(*(self._tag(name, who) for name in part)))
-        if not multiplied(self._to_decide(), nodes):
-            await self._catalog.alarms.end(ALARM)
-        unchanged = [UntaggedJobShape(name, why) for name, why in obstacles.items() if why]
-        return UntaggedChoiceShape(changed, unchanged, more=len(names) > MOST_CHANGED)
-
-    async def _tag(self, name: str, who: str) -> str | None:
-        """Return the job's name, or None if it has been deleted meanwhile."""
-        try:
-            await self._catalog.jobs.change(
-                name, lambda job: msgspec.structs.replace(job, tags=job.tags or ANY_SERVER), by=who
-            )
-        except JobNotFound:
-            return None
-        return name

@@ -10,7 +10,8 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.api.access import Visibility
+from dkronpy.api.access import PerVisibility, Visibility
+from dkronpy.api.context import Context
 from dkronpy.catalog.job_names import DeletedJobs
 from dkronpy.catalog.mirror import Change, Mirror
 from dkronpy.history.contract import History, Query
@@ -229,3 +230,9 @@ class LastDay:
 def _end(execution: Execution) -> int:
     """Return the time when the execution ended, or when a skipped or missed fire was decided."""
     return execution.finished or execution.decided or execution.group
+
+
+def last_days(context: Context) -> PerVisibility[LastDay]:
+    """Return the last day for each group of callers who see the same jobs."""
+    services, deleted = context.services, context.executions.deleted_jobs
+    return PerVisibility(lambda seen: LastDay(services.mirror, services.history, deleted, services.now, seen))

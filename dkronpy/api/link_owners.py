@@ -7,7 +7,7 @@ from typing import Final, Protocol
 
 from dkronpy.api.access import ANONYMOUS, Caller
 from dkronpy.api.answers import Problem
-from dkronpy.api.context import Services
+from dkronpy.api.context import Context
 from dkronpy.api.sign_in.people import Person
 from dkronpy.config import Scope
 from dkronpy.model.access import EVERYTHING, READING, Access, Need, env_refusals
@@ -30,7 +30,9 @@ class Rights(Protocol):
 class LinkOwners:
     """Judges links by the current tokens, people, roles and settings."""
 
-    def __init__(self, services: Services, rights: Rights) -> None:
+    def __init__(self, context: Context, rights: Rights) -> None:
+        services = context.services
+        self._context = context
         self._settings = services.settings
         self._mirror = services.mirror
         self._links = services.catalog.links
@@ -138,7 +140,7 @@ class LinkOwners:
     async def settle(self, name: str = "") -> None:
         """Store the owner of each link, or of those under a name, so that a later holder of the name does not get it.
         Also store its lapse, which a standby can't find out. Raises StoreError."""
-        if self._mirror.dormant:
+        if self._context.dormant:
             return
         for job, id, link in [*self.usable(name)]:
             if (owner := self.of(link)) is not None:

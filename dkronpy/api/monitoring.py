@@ -129,6 +129,7 @@ class HealthRoutes:
         issues = [*self._services.faults()]
         mirror, (store, stale_since) = self._services.mirror, self._store()
         lacking = [_LACKING] if any(map(self._context.provisions.lack, mirror.references)) else ()
+        alarms = [name for hooks in self._context.hooks for name in hooks.alarms()]
         body = HealthShape(
             status="unhealthy" if issues else "healthy",
             leader=self._cluster.leading(),
@@ -137,7 +138,7 @@ class HealthRoutes:
             stale_since=stale_since,
             issues=issues or UNSET,
             warnings=[*self._services.warnings(), *lacking] or UNSET,
-            alarms=[*mirror.open_alarms] or UNSET,  # their texts may name jobs, and this needs no token
+            alarms=alarms or UNSET,  # their texts may name jobs, and this needs no token
             jobs_in_outage=len(mirror.outages) or UNSET,
         )
         return answer(request, body, status=503 if issues else 200)

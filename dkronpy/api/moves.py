@@ -12,7 +12,7 @@ from dkronpy.api.answers import Problem, answer, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import Timestamp, time_or_null
-from dkronpy.catalog.moves import move_of, moving_jobs, roots_of
+from dkronpy.catalog.moves import Moves, move_of, moving_jobs, roots_of
 from dkronpy.model.access import Need
 from dkronpy.model.document import Document
 from dkronpy.model.fields import Time, validated
@@ -82,10 +82,10 @@ def move_shape(job: Job, move: Move) -> MoveShape:
 
 
 class MoveRoutes:
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, moves: Moves) -> None:
         self._context = context
         self._mirror = context.services.mirror
-        self._moves = context.services.catalog.moves
+        self._moves = moves
 
     def routes(self) -> list[web.RouteDef]:
         return [

@@ -1,4 +1,4 @@
-"""The routes that say what nodes have: executions, executors and job directories."""
+"""The routes that say what nodes have: executions and executors."""
 
 from __future__ import annotations
 
@@ -19,10 +19,8 @@ from dkronpy.api.shapes import (
     DrainShape,
     NodeLimitsShape,
     StatusText,
-    Timestamp,
     drain_shape,
     limits_shape,
-    time_or_null,
 )
 from dkronpy.config.keys import suggestion
 from dkronpy.model.access import Need
@@ -30,7 +28,6 @@ from dkronpy.model.execution import State
 from dkronpy.model.executors import known
 from dkronpy.model.member import Member
 from dkronpy.model.options import Description, OptionType
-from dkronpy.model.records import SourceReport, SourceState
 from dkronpy.net.hosts import join_host_port
 from dkronpy.planning.targeting import able, matching
 
@@ -204,48 +201,3 @@ class ExecutorRoutes:
     def _shape(self, executor: Description, members: Sequence[Member]) -> ExecutorShape:
         nodes = [node.name for node in members if node.alive and node.can_run(executor.name)]
         return ExecutorShape(**asdict(plugin_shape(executor)), nodes=sorted(nodes))
-
-
-# ---- /v1/sources: this server's job directory and its state.
-
-
-class SourceShape(msgspec.Struct, frozen=True):
-    """A server's job directory and its state."""
-
-    directory: str
-    state: SourceState
-    """`applied`: the cluster's jobs match it, except for `problems`. `refused`: it is invalid, so the earlier jobs
-    stay. `outdated`: another server has a newer version. `pending`: it can't be written to the store yet."""
-    looked_at: Timestamp | None
-    digest: str
-    """Identifies the content of all files."""
-    files: tuple[str, ...]
-    jobs: tuple[str, ...]
-    """The jobs that it defines."""
-    problems: tuple[str, ...]
-    warnings: tuple[str, ...]
-
-
-class SourceRoutes:
-    def __init__(self, context: Context) -> None:
-        self._sources = context.services.sources
-
-    def routes(self) -> list[web.RouteDef]:
-        return [web.get("/v1/sources", self.all)]
-
-    @needs(Need.VIEW_ALL)
-    async def all(self, request: web.Request) -> web.Response:
-        return answer(request, [_shape(report) for report in self._sources()])
-
-
-def _shape(report: SourceReport) -> SourceShape:
-    return SourceShape(
-        directory=report.directory,
-        state=report.state,
-        looked_at=time_or_null(report.at),
-        digest=report.digest,
-        files=report.files,
-        jobs=report.jobs,
-        problems=report.problems,
-        warnings=report.warnings,
-    )

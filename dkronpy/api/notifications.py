@@ -13,6 +13,7 @@ from dkronpy.api.answers import answer
 from dkronpy.api.context import Context
 from dkronpy.api.requests import integer, time
 from dkronpy.api.shapes import Int64, Timestamp, one_of, time_or_null
+from dkronpy.api.silences import SilenceCache
 from dkronpy.catalog.alert_kinds import NOTIFICATIONS
 from dkronpy.catalog.job_names import job_name
 from dkronpy.model.access import Need
@@ -98,10 +99,11 @@ class NotificationShape(msgspec.Struct, frozen=True):
 
 
 class NotificationRoutes:
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, active: SilenceCache) -> None:
         self._context = context
         self._mirror = context.services.mirror
         self._now = context.services.now
+        self._active = active
 
     def routes(self) -> list[web.RouteDef]:
         return [web.get("/v1/notifications", self.all)]
@@ -140,7 +142,7 @@ class NotificationRoutes:
                 stored = self._mirror.jobs.get(subject.name) if subject.outage.of_job else None
                 job = JobFacts(subject, None if stored is None else stored.value)
             else:
-                job = current(subject, self._mirror, members, self._context.job_json.silences())
+                job = current(subject, self._mirror, members, self._active.get())
             outage = visibility.seen_outage(subject.name, job.subject.outage)
             if outage.cause and visibility.hides_output([subject.name]):
                 outage = replace(outage, cause="")

@@ -10,10 +10,11 @@ from typing import Final, NamedTuple
 import msgspec
 
 from dkronpy.api.access import Visibility
+from dkronpy.api.alert_surroundings import AlertSurroundings
 from dkronpy.api.context import Context
 from dkronpy.api.job_json import NEVER, unhurried
 from dkronpy.api.shapes import JobProblem, Timestamp
-from dkronpy.api.silences import SilenceShape, silence_shape
+from dkronpy.api.silences import SilenceCache, SilenceShape, silence_shape
 from dkronpy.catalog.alert_kinds import SILENCES
 from dkronpy.catalog.chains import blockers, jobs_below
 from dkronpy.catalog.job_names import state_of
@@ -76,19 +77,20 @@ def worst(one: _Broken) -> tuple[int | str, ...]:
 
 
 class Outages:
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, active: SilenceCache) -> None:
         self._context = context
         self._mirror = context.services.mirror
         self._blocked: Mapping[str, list[str]] | None = None
         self._changes = 0
         """Increases whenever `_blocked` is dropped."""
         self._mirror.subscribe(self._changed, self._mirror.keys.job, self._mirror.keys.state)
+        self._active = active
 
     async def first(
         self, order: Order, visibility: Visibility, most: int, until: int = NEVER
     ) -> tuple[int, list[OutageShape]]:
         """Return how many of the outages that somebody may see began up to `until` (ns), and the first of them."""
-        blocked, silences, jobs = await self._blocked_jobs(), self._context.job_json.silences(), visibility.jobs
+        blocked, silences, jobs = await self._blocked_jobs(), self._active.get(), visibility.jobs
         now, stored_silences = self._context.services.now(), dict(self._mirror.table(SILENCES))
         broken: list[_Broken] = []
         async for name in unhurried(list(visibility.outages)):
@@ -98,7 +100,7 @@ class Outages:
             urgent = jobs[name].value.notify.level is Urgency.URGENT
             blocks = sum(map(visibility.sees, blocked.get(name, ())))
             broken.append(_Broken(name, outage, silences.of(name, state), state.flaps, urgent, blocks))
-        surroundings = self._context.surroundings_of(visibility)
+        surroundings = AlertSurroundings(self._context, visibility)
         return len(broken), [
             OutageShape(
                 job=name,

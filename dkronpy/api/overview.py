@@ -12,6 +12,7 @@ from msgspec import UNSET, UnsetType
 
 from dkronpy import __version__
 from dkronpy.api.access import PerVisibility, Visibility, needs
+from dkronpy.api.alert_surroundings import AlertSurroundings
 from dkronpy.api.answers import answer
 from dkronpy.api.context import Context
 from dkronpy.api.last_day import LastDay, Minute
@@ -28,9 +29,10 @@ from dkronpy.api.shapes import (
     seconds_or_null,
     time_or_null,
 )
-from dkronpy.api.silences import SilenceShape, silence_shapes
+from dkronpy.api.silences import SilenceCache, SilenceShape, silence_shapes
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.moves import moving_jobs
+from dkronpy.catalog.silences import Silences
 from dkronpy.model.access import Need
 from dkronpy.model.execution import Execution, State, execution_id
 from dkronpy.model.job import JobStatus
@@ -209,14 +211,17 @@ def run_shape(execution: Execution, usual_seconds: float | UnsetType | None = UN
 class OverviewRoutes:
     """The route of the overview. `/v1/events?only=overview` also sends its `body`."""
 
-    def __init__(self, context: Context, last_days: PerVisibility[LastDay]) -> None:
+    def __init__(
+        self, context: Context, last_days: PerVisibility[LastDay], silences: Silences, active: SilenceCache
+    ) -> None:
         self._context = context
         self._services = context.services
         self._mirror = context.services.mirror
         self._last_days = last_days
         self._next_fires = PerVisibility(lambda visibility: NextFires(self._mirror, context.job_json, visibility))
-        self._outages = Outages(context)
+        self._outages = Outages(context, active)
         self._history_check = HistoryCheck(context.services.history)
+        self._silences = silences
 
     def routes(self) -> list[web.RouteDef]:
         return [web.get("/v1/overview", self.get)]
@@ -244,7 +249,7 @@ class OverviewRoutes:
         now = self._services.now()
         cluster, mirror = self._services.cluster, self._mirror
         settings = self._services.settings()
-        surroundings = self._context.surroundings_of(visibility)
+        surroundings = AlertSurroundings(self._context, visibility)
         members = surroundings.members
         in_flight = [run for run in mirror.in_flight() if visibility.sees(run.job)]
         running = sorted(in_flight, key=lambda run: (run.started or run.decided, run.job))
@@ -269,7 +274,7 @@ class OverviewRoutes:
             warnings=[warning for warning in warnings if not _repeats(warning, alarms)] + self._lacks(visibility),
             alarms=alarms,
             lag=round(next_fires.lag(now) / SECOND, 1),
-            pause=pause_shape(mirror.shown_pause, standby=mirror.dormant),
+            pause=pause_shape(self._context.shown_pause, standby=self._context.dormant),
             members=MemberCountsShape(
                 alive=sum(member.alive for member in members),
                 failed=sum(member.status is MemberStatus.FAILED for member in members),
@@ -280,7 +285,7 @@ class OverviewRoutes:
             jobs=self._jobs(visibility),
             in_flight=InFlightCountsShape(states[State.RUNNING], states[State.DISPATCHED], states[State.QUEUED]),
             outages=outages,
-            silences=silence_shapes(self._context, visibility),
+            silences=silence_shapes(self._context, self._silences, visibility),
             runs=[run_shape(run, self._usual_seconds(run.job)) for run in running[-SHOWN_RUNS:]][::-1],
             problems=[run_shape(run) for run in last_day.problems()[:SHOWN_RUNS]],
             day=DayCountsShape(**{name: sum(getattr(minute, name) for minute in day) for name in _ENDS}),

@@ -58,7 +58,7 @@ class PauseRoutes:
 
     @needs(Need.SIGN_IN)
     async def paused(self, request: web.Request) -> web.Response:
-        return answer(request, pause_shape(self._mirror.shown_pause, standby=self._mirror.dormant))
+        return answer(request, pause_shape(self._context.shown_pause, standby=self._context.dormant))
 
     @needs(Need.ADMIN)
     async def pause(self, request: web.Request) -> web.Response:
@@ -71,7 +71,7 @@ class PauseRoutes:
 
     @needs(Need.ADMIN)
     async def unpause(self, request: web.Request) -> web.Response:
-        before = self._mirror.shown_pause
+        before = self._context.shown_pause
         pause = await self._controls.unpause(by=by(request))
         shape = pause_shape(pause)
         ended_now = pause.until > 0 and pause != before

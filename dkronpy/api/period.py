@@ -24,6 +24,7 @@ from dkronpy.api.overview import RunInShortShape, run_shape
 from dkronpy.api.period_counts import RESULTS, BucketsShape, Period, PeriodCounter
 from dkronpy.api.requests import switch, time
 from dkronpy.api.shapes import Timestamp, time_or_null
+from dkronpy.api.silences import SilenceCache
 from dkronpy.catalog.alert_kinds import SILENCES
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.mirror import Change
@@ -96,11 +97,11 @@ class RecoveredJobShape(msgspec.Struct, frozen=True):
 class Troubles:
     """Its methods may raise HistoryError."""
 
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, active: SilenceCache) -> None:
         self._context = context
         self._mirror = context.services.mirror
         self._reader = context.executions
-        self._outages = Outages(context)
+        self._outages = Outages(context, active)
 
     async def broken(self, period: Period, order: Order, visibility: Visibility) -> tuple[int, list[BrokenJobShape]]:
         """Return how many of the outages that last began before the end of the period, and the first of them."""
@@ -268,11 +269,11 @@ class PeriodShape(msgspec.Struct, frozen=True):
 
 
 class PeriodRoutes:
-    def __init__(self, context: Context, last_days: PerVisibility[LastDay]) -> None:
+    def __init__(self, context: Context, last_days: PerVisibility[LastDay], active: SilenceCache) -> None:
         self._context = context
         self._now = context.services.now
         self._counter = PeriodCounter(context.services.mirror, context.services.history, context.executions, last_days)
-        self._troubles = Troubles(context)
+        self._troubles = Troubles(context, active)
         self._answers: dict[tuple[Period, Order, Visibility | None], tuple[float, asyncio.Task[PeriodShape]]] = {}
         """The latest answers, and until when (loop time) they are good. All who see everything share one, under
         None."""

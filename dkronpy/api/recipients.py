@@ -4,7 +4,7 @@ The answers follow the rules by which the leader picks channels."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Annotated, Final, Literal, NamedTuple
 
 import msgspec
@@ -12,6 +12,7 @@ from aiohttp import web
 from msgspec.structs import replace
 
 from dkronpy.api.access import needs
+from dkronpy.api.alert_surroundings import AlertSurroundings
 from dkronpy.api.answers import answer, invalid
 from dkronpy.api.channels import channel_fault
 from dkronpy.api.context import Context
@@ -19,8 +20,10 @@ from dkronpy.api.definitions import name_in
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import one_of
 from dkronpy.catalog.alert_kinds import CHANNELS
+from dkronpy.catalog.channels import Channels
 from dkronpy.catalog.job_names import find_job
 from dkronpy.catalog.secrets import Unusable
+from dkronpy.config import Settings
 from dkronpy.model.access import Need
 from dkronpy.model.channel import Channel, ChannelRecord
 from dkronpy.model.channel_kinds import KINDS
@@ -33,10 +36,9 @@ from dkronpy.model.notification import (
     Urgency,
 )
 from dkronpy.notify.http import NotSent
-from dkronpy.notify.message import span
 from dkronpy.notify.owners import owner_channel
 from dkronpy.planning.oncall.recipients import defaults, missing, reachable, recipients, selects
-from dkronpy.reports.receivers import CRONITOR, MAIL, WEB_HOOK, told_at_end
+from dkronpy.schedule.wording import span
 
 MAX_JOBS: Final = 200
 _FIELDS: Final = ("notify", "tags", "metadata", "concurrency_groups", "owner", "owner_email")
@@ -46,7 +48,7 @@ _EVENTS: Final = {
     Event.RECOVERY: "when it works again",
     Event.UNUSUAL: "when a run looks unusual",
 }
-_REPORTS: Final = {MAIL: "the owner by mail", WEB_HOOK: "a web hook", CRONITOR: "Cronitor"}
+_REPORTS: Final = {"mail": "the owner by mail", "webhook": "a web hook", "cronitor": "Cronitor"}
 _Chooser = Literal["job", "rule", "default", "receives"]
 
 
@@ -83,9 +85,12 @@ class _Channels(NamedTuple):
 
 
 class RecipientRoutes:
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, channels: Channels, reports: Callable[[Settings, Job], Iterable[str]]) -> None:
         self._context = context
         self._services = context.services
+        self._writer = channels
+        self._reports = reports
+        """Names the receivers of the report that is sent after every run of a job."""
 
     def routes(self) -> list[web.RouteDef]:
         return [
@@ -129,7 +134,7 @@ class RecipientRoutes:
         """Of a hidden channel, the caller only learns that it hears of their job. So a `draft` only reaches one that is
         a default channel, that receives all jobs of a level, or that hears of the stored job."""
         visibility = self._context.visibility(request)
-        surroundings = self._context.surroundings_of(visibility)
+        surroundings = AlertSurroundings(self._context, visibility)
         records = dict(sorted((name, stored.value) for name, stored in self._services.mirror.table(CHANNELS).items()))
         channels = {name: surroundings.seen_channel(record.channel) for name, record in records.items()}
         if draft is not None:
@@ -146,7 +151,7 @@ class RecipientRoutes:
     def _recipient(self, name: str, record: ChannelRecord, *, seen: bool) -> RecipientShape:
         if not seen:
             return RecipientShape(name, record.channel.kind, "", "")
-        fault = channel_fault(name, record, self._services.catalog.channels, self._services.settings())
+        fault = channel_fault(name, record, self._writer, self._services.settings())
         return RecipientShape(name, record.channel.kind, record.channel.target, fault)
 
     def _shape(self, job: Job, known: _Channels) -> RecipientsShape:
@@ -158,16 +163,14 @@ class RecipientRoutes:
             else known.recipients[name]
             for name in names
         ]
-        reports = list(told_at_end(self._services.settings(), job))
+        reports = list(self._reports(self._services.settings(), job))
         return RecipientsShape(_description(job, channels, told, reports), _chosen_by(job, channels), told, reports)
 
     def _owner_fault(self, job: Job) -> str:
         """Return why the job's owner can't get mail; an empty text if nothing speaks against it."""
         services = self._services
         try:
-            owner_channel(
-                job.owner_email, services.mirror.table(CHANNELS), services.catalog.channels.opened, services.settings()
-            )
+            owner_channel(job.owner_email, services.mirror.table(CHANNELS), self._writer.opened, services.settings())
         except (NotSent, Unusable) as error:
             return str(error)
         return ""

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
+
 import msgspec
 from aiohttp import web
 
 from dkronpy.api.access import needs
 from dkronpy.api.answers import answer
-from dkronpy.api.context import Context
 from dkronpy.model.access import Need
 
 
@@ -19,8 +20,9 @@ class RefreshShape(msgspec.Struct, frozen=True):
 
 
 class RefreshRoutes:
-    def __init__(self, context: Context) -> None:
-        self._refresh = context.services.refresh_comparisons
+    def __init__(self, refresh: Callable[[], Awaitable[str]]) -> None:
+        """`refresh` has the leader ask the old schedulers, and returns why the comparisons may be stale, or ""."""
+        self._refresh = refresh
 
     def routes(self) -> list[web.RouteDef]:
         return [web.post("/v1/comparisons/refresh", self.refresh)]

@@ -15,7 +15,6 @@ from dkronpy.files.text import FormatError, decoded
 from dkronpy.model.fields import check_name
 from dkronpy.model.times import parse_rfc3339
 from dkronpy.model.units import parse_duration
-from dkronpy.web import routes
 
 MAX_BODY: Final = 1 << 20
 """The most bytes in a request's body. Restores and imports have their own limits."""
@@ -165,6 +164,19 @@ def duration(request: web.Request, name: str) -> int | None:
         raise invalid((name, str(error))) from None
 
 
+# ---- Entity tags in the headers If-Match and If-None-Match.
+#
+# Proxies that compress responses change their tags, and clients send these back: nginx makes `W/"9"` of `"9"`, Apache
+# `"9-gzip"`. All of them name the same revision.
+
+_ENTITY_TAG: Final = re.compile(r'(?:W/)?("[^"]*?)(?:-(?:gzip|br|zstd))?"')
+
+
+def names(header: str, tag: str) -> bool:
+    """Whether the header contains the entity tag, or `*`."""
+    return header.strip() == "*" or any(f'{named}"' == tag for named in _ENTITY_TAG.findall(header))
+
+
 def expected_revision(request: web.Request, stored: int) -> int | None:
     """Return the revision that If-Match or If-None-Match requires: 0 if the job must not exist, None if neither is
     given.
@@ -172,7 +184,7 @@ def expected_revision(request: web.Request, stored: int) -> int | None:
     `stored` is the job's current revision, or 0 if it does not exist. Raises Problem 412."""
     wanted = request.headers.get("If-Match")
     if wanted is not None:
-        if stored and routes.names(wanted, etag(stored)):
+        if stored and names(wanted, etag(stored)):
             return stored
         raise Problem(412, "the job has changed since you read it: read it again and use its new ETag")
     if request.headers.get("If-None-Match") == "*":

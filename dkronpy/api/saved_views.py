@@ -14,6 +14,7 @@ from dkronpy.api.context import Context
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import Timestamp
 from dkronpy.catalog.dashboard_kinds import VIEWS
+from dkronpy.catalog.saved_views import SavedViews
 from dkronpy.model.access import Need
 from dkronpy.model.document import Document
 from dkronpy.model.fields import validated
@@ -37,10 +38,10 @@ class SavedViewShape(msgspec.Struct, frozen=True):
 
 
 class SavedViewRoutes:
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, views: SavedViews) -> None:
         self._context = context
         self._mirror = context.services.mirror
-        self._views = context.services.catalog.views
+        self._views = views
 
     def routes(self) -> list[web.RouteDef]:
         one = "/v1/views/{view:[^/]+}"  # names may have braces

@@ -8,6 +8,7 @@ be `UNSET` is optional."""
 from __future__ import annotations
 
 from collections.abc import Iterable
+from enum import StrEnum
 from typing import Annotated, Any, Final, Literal, TypedDict
 
 import msgspec
@@ -138,8 +139,6 @@ def job_shape(
     next: int | None,
     running: int,
     waiting: int,
-    silenced: bool = False,
-    taken_by: str = "",
     blocked_by: Iterable[str] = (),
 ) -> dict[str, Any]:
     """Return a job with its state. `next` is in ns. `running` counts the executions that have not ended; `waiting`
@@ -163,8 +162,8 @@ def job_shape(
         "last_missed": time_or_null(state.last_missed),
         "usual_seconds": seconds_or_null(usual_duration(state)),
         "flapping": state.flaps,
-        "silenced": silenced,
-        "taken_by": taken_by,
+        "silenced": False,  # this and the next are set by `Hooks.job_fields`
+        "taken_by": "",
         "blocked_by": sorted(blocked_by),
         "outage": None
         if outage is None
@@ -369,6 +368,43 @@ def text_of(output: StoredOutput) -> str:
             cut += 1
         data = data[cut:]
     return data.decode("utf-8", "replace")
+
+
+# ---- The part of an explanation that says who was told of a job's trouble.
+
+
+class Hearing(StrEnum):
+    """What a receiver has heard of a job's trouble. `knew`: from an earlier message. `waiting`: the message is not due
+    yet, or is held back. `not_told`: a rule or the job's definition says so. `unknown`: the records don't say."""
+
+    TOLD = "told"
+    KNEW = "knew"
+    WAITING = "waiting"
+    UNDELIVERED = "undelivered"
+    SILENCED = "silenced"
+    NOT_TOLD = "not_told"
+    UNKNOWN = "unknown"
+
+
+class ToldReceiverShape(msgspec.Struct, frozen=True):
+    """What one receiver has heard of a job's trouble, and why."""
+
+    channel: str
+    """A channel or `owner`. Empty if the explanation holds for everybody."""
+    state: Annotated[Hearing, msgspec.Meta(title="Hearing")]
+    explanation: str
+
+
+class ToldShape(msgspec.Struct, frozen=True):
+    """Who was told that a run went wrong or that the job is blocked, and why the others were not."""
+
+    at: Timestamp
+    """When the run was due, or since when the job is blocked."""
+    run_id: str
+    """Empty if the job is blocked."""
+    about: str
+    """The trouble in a few words."""
+    receivers: list[ToldReceiverShape]
 
 
 # ---- Members of the cluster, and its pause.

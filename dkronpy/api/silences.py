@@ -2,20 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterable, Sequence
 from typing import Annotated, TypeVar
 
 import msgspec
 from aiohttp import web
 
-from dkronpy.api.access import EVERYBODY, Visibility, by, caller, check_silence, needs
+from dkronpy.api.access import EVERYBODY, INSUFFICIENT, Visibility, by, caller, covers, needs
+from dkronpy.api.alert_surroundings import AlertSurroundings
 from dkronpy.api.answers import Problem, answer, no_job
 from dkronpy.api.context import Context
 from dkronpy.api.idempotency import gone, once
+from dkronpy.api.job_json import NEVER
 from dkronpy.api.requests import json_object
 from dkronpy.api.shapes import Timestamp, time_or_null
-from dkronpy.api.surroundings import Surroundings
 from dkronpy.catalog.alert_kinds import SILENCES
 from dkronpy.catalog.job_names import job_name
+from dkronpy.catalog.mirror import Change, Mirror
+from dkronpy.catalog.silences import ActiveSilences, Silences
 from dkronpy.model.access import Need
 from dkronpy.model.fields import SpecError, validated
 from dkronpy.model.records import Deed
@@ -23,6 +27,28 @@ from dkronpy.model.silence import Silence, SilenceSpec, TakeSpec, is_named
 from dkronpy.model.times import rfc3339
 from dkronpy.model.unknown_fields import unknown_fields
 from dkronpy.planning.oncall.silences import next_window, silent_until
+
+
+class SilenceCache:
+    """Keeps the silences that apply now. `now` returns ns since the epoch."""
+
+    def __init__(self, mirror: Mirror, now: Callable[[], int]) -> None:
+        self._mirror = mirror
+        self._now = now
+        self._active: ActiveSilences | None = None
+        self._since = 0
+        """When (ns) they were found. A clock that was ahead may be corrected to an earlier time."""
+        mirror.subscribe(self._changed, SILENCES, mirror.keys.zone)
+
+    def get(self) -> ActiveSilences:
+        now = self._now()
+        if self._active is None or not self._since <= now < (self._active.until or NEVER):
+            self._active, self._since = ActiveSilences(self._mirror.table(SILENCES), now), now
+        return self._active
+
+    def _changed(self, _: Sequence[Change]) -> None:
+        self._active = None
+
 
 # ---- Silences as callers see them.
 
@@ -61,7 +87,7 @@ class SilenceShape(msgspec.Struct, frozen=True):
     next_window_at: Timestamp | None
 
 
-def silence_shape(id: str, silence: Silence, surroundings: Surroundings, now: int) -> SilenceShape:
+def silence_shape(id: str, silence: Silence, surroundings: AlertSurroundings, now: int) -> SilenceShape:
     until, seen = silent_until(silence, now), surroundings.seen_part(silence)
     return SilenceShape(
         id=id,
@@ -82,12 +108,12 @@ def silence_shape(id: str, silence: Silence, surroundings: Surroundings, now: in
     )
 
 
-def silence_shapes(context: Context, visibility: Visibility, job: str = "") -> list[SilenceShape]:
+def silence_shapes(context: Context, silences: Silences, visibility: Visibility, job: str = "") -> list[SilenceShape]:
     """Return the silences that are not over and that somebody may see. With `job`, only those that name it."""
-    now, surroundings = context.services.now(), context.surroundings_of(visibility)
+    now, surroundings = context.services.now(), AlertSurroundings(context, visibility)
     return [
         silence_shape(id, silence, surroundings, now)
-        for id, silence in context.services.catalog.silences.current().items()
+        for id, silence in silences.current().items()
         if surroundings.sees_silence(silence) and (not job or is_named(job, silence.jobs))
     ]
 
@@ -98,10 +124,10 @@ _Spec = TypeVar("_Spec", SilenceSpec, TakeSpec)
 
 
 class SilenceRoutes:
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, silences: Silences) -> None:
         self._context = context
         self._mirror = context.services.mirror
-        self._silences = context.services.catalog.silences
+        self._silences = silences
 
     def routes(self) -> list[web.RouteDef]:
         return [
@@ -119,7 +145,7 @@ class SilenceRoutes:
         job = job_name(self._mirror, asked)
         if asked and job not in visibility.jobs:
             raise no_job(asked)
-        return answer(request, silence_shapes(self._context, visibility, job if asked else ""))
+        return answer(request, silence_shapes(self._context, self._silences, visibility, job if asked else ""))
 
     @needs(Need.RUN)
     async def create(self, request: web.Request) -> web.Response:
@@ -127,8 +153,8 @@ class SilenceRoutes:
         names = (here if visibility.sees(here := job_name(self._mirror, name)) else name for name in spec.jobs)
         spec = msgspec.structs.replace(spec, jobs=tuple(dict.fromkeys(names)))
         known = [name for name in spec.jobs or "*" if "*" in name or name in visibility.jobs]  # others get a 400
-        check_silence(request, self._mirror, known)
-        sees_channel = self._context.surroundings(request).sees_channel
+        _check_jobs(request, self._mirror, known)
+        sees_channel = self._surroundings(request).sees_channel
         id, silence = await self._silences.create(spec, by=by(request), sees=visibility.sees, sees_channel=sees_channel)
         return self._answer(request, id, silence, status=201)
 
@@ -136,9 +162,9 @@ class SilenceRoutes:
     async def delete(self, request: web.Request) -> web.Response:
         id = request.match_info["silence"]
         stored = self._mirror.table(SILENCES).get(id)
-        if stored is None or not self._context.surroundings(request).sees_silence(stored.value):
+        if stored is None or not self._surroundings(request).sees_silence(stored.value):
             raise Problem(404, f"there is no silence {id[:40]!r}: it may have ended")
-        check_silence(request, self._mirror, stored.value.jobs or "*")
+        _check_jobs(request, self._mirror, stored.value.jobs or "*")
         await self._silences.delete(id, by=by(request))
         return self._answer(request, id, stored.value)
 
@@ -159,12 +185,15 @@ class SilenceRoutes:
 
     def _created_again(self, request: web.Request, deed: Deed) -> web.Response:
         stored = self._mirror.table(SILENCES).get(deed.id)
-        if stored is None or not self._context.surroundings(request).sees_silence(stored.value):
+        if stored is None or not self._surroundings(request).sees_silence(stored.value):
             raise gone(f"silence {deed.id}")
         return self._answer(request, deed.id, stored.value, status=201)
 
+    def _surroundings(self, request: web.Request) -> AlertSurroundings:
+        return AlertSurroundings(self._context, self._context.visibility(request))
+
     def _answer(self, request: web.Request, id: str, silence: Silence, status: int = 200) -> web.Response:
-        shape = silence_shape(id, silence, self._context.surroundings(request), self._context.services.now())
+        shape = silence_shape(id, silence, self._surroundings(request), self._context.services.now())
         return answer(request, shape, status=status)
 
 
@@ -176,3 +205,14 @@ async def _spec(kind: type[_Spec], request: web.Request) -> _Spec:
         raise SpecError(errors)
     spec = validated(kind, data)
     return spec if caller(request) is EVERYBODY else msgspec.structs.replace(spec, name="")
+
+
+def _check_jobs(request: web.Request, mirror: Mirror, jobs: Iterable[str]) -> None:
+    """Raise Problem 403 unless the caller may run every job that these names and patterns could ever stand for."""
+    access = caller(request).access
+    for name in jobs:
+        stored = mirror.jobs.get(name)
+        if covers(access, Need.RUN, name) or (stored is not None and access.allows(Need.RUN, name, stored.value)):
+            continue
+        detail = "your roles don't allow 'run' for all jobs that this silence can cover: name only your own jobs"
+        raise Problem(403, detail, headers=INSUFFICIENT)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import re
 from typing import Final
 
 import msgspec
@@ -12,10 +11,10 @@ from aiohttp import web
 
 from dkronpy.api.access import by, needs
 from dkronpy.api.answers import Problem, answer, invalid
-from dkronpy.api.context import Context, Services
-from dkronpy.api.requests import present, read_body, subject_of
+from dkronpy.api.context import Context
+from dkronpy.api.requests import present, read_body
 from dkronpy.api.shapes import Timestamp, time_or_null
-from dkronpy.catalog.standby import bulletin
+from dkronpy.catalog.standby import Pairings, bulletin
 from dkronpy.model.access import Need
 from dkronpy.model.standby import Inquiry, Pairing, Promotion
 from dkronpy.model.units import format_duration
@@ -24,24 +23,6 @@ WAIT: Final = 25.0
 """Seconds that a request waits for a switch."""
 
 _UNPAIRED: Final = Pairing("")
-_COPIED: Final = frozenset([
-    "jobs", "apply", "restore", "untagged", "links", "silences", "take", "calendars", "groups", "settings",
-    "pause", "unpause",
-])  # fmt: skip
-"""The subjects of paths under which requests change what a standby copies, or start runs."""
-_LOCAL: Final = re.compile(r"/executions|/records/|^DELETE .*/backfill$")
-"""Requests among those that a standby takes: they concern its own runs, or cancel a backfill."""
-
-
-def check_writable(request: web.Request, services: Services) -> None:
-    """Raise Problem 409 if this change belongs to the cluster that schedules, and this one stands by."""
-    resource = request.match_info.route.resource
-    if not services.mirror.dormant or resource is None:
-        return
-    path = resource.canonical
-    if subject_of(path) in _COPIED and not _LOCAL.search(f"{request.method} {path}"):
-        other = next(iter(services.settings().standby_of), "the other one")
-        raise Problem(409, f"this cluster stands by: send that to {other}, or take over with dkron standby promote")
 
 
 class StandbyShape(msgspec.Struct, frozen=True):
@@ -65,11 +46,11 @@ class StandbyShape(msgspec.Struct, frozen=True):
 
 
 class StandbyRoutes:
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, pairings: Pairings) -> None:
         self._context = context
         self._services = context.services
         self._mirror = context.services.mirror
-        self._pairings = context.services.catalog.pairings
+        self._pairings = pairings
 
     def routes(self) -> list[web.RouteDef]:
         return [

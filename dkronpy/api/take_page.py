@@ -19,9 +19,10 @@ from dkronpy.api.callers import note_refusal
 from dkronpy.api.context import Context
 from dkronpy.api.links import PAGE_HEADERS, TAKE
 from dkronpy.api.requests import read_body
+from dkronpy.api.silences import SilenceCache
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.requests import LinkExpired, LinkNotFound
-from dkronpy.catalog.silences import trouble_since
+from dkronpy.catalog.silences import Silences, trouble_since
 from dkronpy.catalog.writing import JobError
 from dkronpy.model.access import Need
 from dkronpy.model.silence import MAX_PERSON, TAKEN_FOR, TakeSpec
@@ -60,12 +61,12 @@ _EFFECT: Final = (
 
 
 class TakePageRoutes:
-    def __init__(self, context: Context) -> None:
-        self._job_json = context.job_json
+    def __init__(self, context: Context, silences: Silences, active: SilenceCache) -> None:
         self._mirror = context.services.mirror
-        self._silences = context.services.catalog.silences
+        self._silences = silences
         self._auditor = context.services.catalog.auditor
         self._now = context.services.now
+        self._active = active
 
     def routes(self) -> list[web.RouteDef]:
         return [web.get(TAKE, self.page), web.post(TAKE, self.page)]
@@ -92,7 +93,7 @@ class TakePageRoutes:
 
     def _offer(self, job: str) -> web.Response:
         state, now = state_of(self._mirror, job), self._now()
-        since, taker = trouble_since(state) or now, self._job_json.silences().taker(job)
+        since, taker = trouble_since(state) or now, self._active.get().taker(job)
         return _page(
             f"{job} {'keeps failing' if state.flaps else 'is broken'}",
             f"It began {_ago(since, now)} ago, at {rfc3339(since)[:16].replace('T', ' ')} UTC.",

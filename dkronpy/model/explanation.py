@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 from collections.abc import Callable
 from typing import Final
 
@@ -45,6 +46,7 @@ _DETAILED: Final = frozenset({Reason.NO_TARGET, Reason.NOT_WANTED, Reason.SHADOW
 """Reasons whose records name nodes."""
 _SELF_EXPLAINING: Final = frozenset({Reason.EXCLUDED, Reason.NO_TARGET})
 """Reasons for which the `error` of a skipped fire says everything, also in a record without an obstacle."""
+_EXIT_CODES: Final = {126: "the command is not executable", 127: "the command was not found"}
 _IF_URGENT: Final = "If its work can't wait, run the job now."
 _ADVICE: Final[dict[str, str]] = {
     Reason.OVERLAP: "Check whether the earlier run hangs.",
@@ -107,3 +109,24 @@ def why(execution: Execution, name_run: Callable[[int], str] | None = None) -> s
 def advice(reason: str) -> str:
     """Return what to do about a run that did not take place."""
     return _ADVICE.get(reason, _IF_URGENT)
+
+
+def failure(execution: Execution) -> str:
+    """Return why an execution failed."""
+    if execution.state is State.MISSED:
+        return execution.error or why(execution)
+    code = execution.exit_code
+    if execution.error or code is None or execution.state is not State.FAILED:
+        return execution.error
+    if execution.check:
+        return f"{execution.check} (exit code {code})"
+    meaning = _EXIT_CODES.get(code) or ending_signal(code)
+    return f"exit code {code} ({meaning})" if meaning else f"exit code {code}"
+
+
+def ending_signal(exit_code: int) -> str:
+    """Say which signal an exit code stands for; nothing if there is none."""
+    try:
+        return f"ended by {signal.Signals(exit_code - 128).name}" if exit_code > 128 else ""
+    except ValueError:
+        return ""

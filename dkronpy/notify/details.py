@@ -8,14 +8,15 @@ from typing import Final
 from urllib.parse import quote
 
 from dkronpy.model.execution import OF_FIRES, Execution, Reason, State
-from dkronpy.model.explanation import advice
+from dkronpy.model.explanation import advice, failure
 from dkronpy.model.job import Job
 from dkronpy.model.notification import Flapping, Problem, Trend
 from dkronpy.model.units import DAY, SECOND, parse_duration
 from dkronpy.notify.facts import Facts, JobFacts, Presence
-from dkronpy.notify.message import MAX_LINE, Clock, Link, Section, clock, counted, plain, sentence, span
-from dkronpy.notify.one_job import Standing, describe, failure, headline, remark
+from dkronpy.notify.message import MAX_LINE, Link, Section, counted, plain, sentence
+from dkronpy.notify.one_job import Standing, describe, headline, remark
 from dkronpy.planning.missing_nodes import listed
+from dkronpy.schedule.wording import Clock, clock, span
 
 Row = tuple[str, str]
 

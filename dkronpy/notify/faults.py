@@ -9,7 +9,8 @@ from dkronpy.model.notification import Problem, title_of
 from dkronpy.model.units import SECOND
 from dkronpy.notify.details import NOTHING_TO_DO
 from dkronpy.notify.facts import Facts, JobFacts, Presence
-from dkronpy.notify.message import Section, clock, sentence, span
+from dkronpy.notify.message import Section, sentence
+from dkronpy.schedule.wording import clock, span
 
 _REPAIRED: Final = {
     "activity-log": "{of} writes its activity log again",

@@ -17,13 +17,12 @@ from dkronpy.catalog.silences import ActiveSilences
 from dkronpy.history.contract import History, HistoryError, Query
 from dkronpy.model.common_cause import EXAMINED, error_line
 from dkronpy.model.execution import Execution, State, parse_execution_id
-from dkronpy.model.explanation import REPLACED
+from dkronpy.model.explanation import REPLACED, ending_signal
 from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.member import Member
 from dkronpy.model.notification import Notification, Occasion, Outage, Problem, Subject
 from dkronpy.notify.facts import Facts, JobChange, JobFacts, Presence, Success
 from dkronpy.notify.message import last_lines, one_line
-from dkronpy.notify.one_job import ending_signal
 from dkronpy.planning.exclusions import Exclusions
 from dkronpy.planning.fires import readable_schedule
 from dkronpy.planning.run import Run

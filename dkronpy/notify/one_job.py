@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-import signal
 from enum import Enum
 from typing import Final, NamedTuple
 
-from dkronpy.model.execution import Execution, State
+from dkronpy.model.execution import State
 from dkronpy.model.explanation import VERBS, why
+from dkronpy.model.explanation import failure as failure  # the reports import it from here
 from dkronpy.model.notification import Flapping, Occasion, Problem, Trend
 from dkronpy.notify.facts import Facts, JobFacts, Presence
-from dkronpy.notify.message import counted, day, span
+from dkronpy.notify.message import counted
+from dkronpy.schedule.wording import day, span
 
 
 class Standing(Enum):
@@ -64,8 +65,6 @@ class Words(NamedTuple):
 
 # ---- What went wrong in the job's last bad run.
 
-_EXIT_CODES: Final = {126: "the command is not executable", 127: "the command was not found"}
-
 
 def describe(facts: JobFacts, now: int) -> Words:
     """Return what happened to the job."""
@@ -86,27 +85,6 @@ def _failed(facts: JobFacts, _: int) -> Words:
     if not first.state.ran:
         return Words(Standing.MISSED, "did not run", where, _absence(facts) or failure(first) or why(first))
     return Words(Standing.FAILED, VERBS.get(first.state, "failed"), where, facts.error_line or failure(first))
-
-
-def failure(execution: Execution) -> str:
-    """Return why an execution failed."""
-    if execution.state is State.MISSED:
-        return execution.error or why(execution)
-    code = execution.exit_code
-    if execution.error or code is None or execution.state is not State.FAILED:
-        return execution.error
-    if execution.check:
-        return f"{execution.check} (exit code {code})"
-    meaning = _EXIT_CODES.get(code) or ending_signal(code)
-    return f"exit code {code} ({meaning})" if meaning else f"exit code {code}"
-
-
-def ending_signal(exit_code: int) -> str:
-    """Say which signal an exit code stands for; nothing if there is none."""
-    try:
-        return f"ended by {signal.Signals(exit_code - 128).name}" if exit_code > 128 else ""
-    except ValueError:
-        return ""
 
 
 def _absence(facts: JobFacts) -> str:

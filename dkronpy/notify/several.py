@@ -19,8 +19,9 @@ from dkronpy.notify.details import (
 )
 from dkronpy.notify.facts import Facts, JobFacts, Presence
 from dkronpy.notify.faults import fault_details, fault_title, is_well
-from dkronpy.notify.message import Link, Section, clock, counted, one_line
+from dkronpy.notify.message import Link, Section, counted, one_line
 from dkronpy.notify.one_job import Standing, describe, headline, remark
+from dkronpy.schedule.wording import clock
 
 MAX_LISTED: Final = 50
 """How many jobs a list has."""

@@ -14,12 +14,13 @@ from dkronpy.model.units import SECOND
 from dkronpy.notify.details import details, job_url, notes
 from dkronpy.notify.facts import Facts, JobFacts, Presence, topic
 from dkronpy.notify.faults import fault_details, fault_title, is_well
-from dkronpy.notify.message import MAX_SUBJECT, Link, Message, Section, Tone, as_text, clock, counted, span
+from dkronpy.notify.message import MAX_SUBJECT, Link, Message, Section, Tone, as_text, counted
 from dkronpy.notify.one_job import Standing, describe, headline
 from dkronpy.notify.several import sections, summary
 from dkronpy.planning.missing_nodes import listed
 from dkronpy.planning.oncall.patterns import BRIEF, CLOSE, IN_A_ROW
 from dkronpy.planning.oncall.timing import SPACING
+from dkronpy.schedule.wording import clock, span
 
 # ---- Writes the message of a notification from its facts.
 

@@ -4,14 +4,15 @@ Each role that covers only some jobs stands for a team."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from dkronpy.model.access import Access, Need, Refusal, Role, fits
-from dkronpy.model.channel import Channel
 from dkronpy.model.job import Job
 from dkronpy.model.member import Member, value_of
 from dkronpy.model.notification import OWNER
-from dkronpy.planning.oncall.recipients import selects
+
+Attracted = Callable[[Job], Iterable[str]]
+"""Returns the channels that hear of a job because of what it says about itself, such as its owner."""
 
 
 class Teams:
@@ -40,32 +41,24 @@ class Teams:
 
     # ---- Writing a job.
 
-    def refusals(self, access: Access, old: Job | None, new: Job, channels: Mapping[str, Channel]) -> Sequence[Refusal]:
+    def refusals(self, access: Access, old: Job | None, new: Job, attracted: Attracted) -> Sequence[Refusal]:
         """Return the channels and groups that somebody may not give to a job that they may write. It may keep those
         that it has. `old` is None for a new job."""
         roles = (role for role in access.roles if role.grants(Need.EDIT) and role.covers(new.name, new))
-        return min(([*self._refusals(role, old, new, channels)] for role in roles), key=len, default=())
+        return min(([*self._refusals(role, old, new, attracted)] for role in roles), key=len, default=())
 
-    def _refusals(self, role: Role, old: Job | None, new: Job, channels: Mapping[str, Channel]) -> Iterator[Refusal]:
-        kept = () if old is None else (*old.notify.channels, *_attracted(old, channels))
+    def _refusals(self, role: Role, old: Job | None, new: Job, attracted: Attracted) -> Iterator[Refusal]:
+        kept = () if old is None else (*old.notify.channels, *attracted(old))
         for field, name in new.notify.named:
             if name not in kept and not self.may_notify(role, name):
                 yield field, _not_yours(role, "channels", role.channels, name, "channel")
-        if any(name not in kept and not self.may_notify(role, name) for name in _attracted(new, channels)):
+        if any(name not in kept and not self.may_notify(role, name) for name in attracted(new)):
             why = f"the job would fit a rule of a channel that role {role.name!r} may not use"
             yield "notify.to", f"is missing, so {why}: name the job's channels"
         for index, name in enumerate(new.concurrency_groups):
             if (old is None or name not in old.concurrency_groups) and not self.may_join(role, name):
                 message = _not_yours(role, "concurrency_groups", role.concurrency_groups, name, "group")
                 yield f"concurrency_groups.{index}", message
-
-
-def _attracted(job: Job, channels: Mapping[str, Channel]) -> list[str]:
-    """Return the channels that hear of a job because of what it says about itself, such as its owner. A rule that
-    names jobs is the choice of whoever wrote the channel."""
-    if job.notify.to is not None:
-        return []
-    return [name for name, one in channels.items() if any(not rule.jobs and selects(rule, job) for rule in one.rules)]
 
 
 def _not_yours(role: Role, field: str, listed: Sequence[str], name: str, noun: str) -> str:

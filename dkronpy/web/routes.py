@@ -14,18 +14,8 @@ from typing import Final
 
 from aiohttp import web
 
-# ---- Entity tags in the headers If-Match and If-None-Match.
-#
-# Proxies that compress responses change their tags, and clients send these back: nginx makes `W/"9"` of `"9"`, Apache
-# `"9-gzip"`. All of them name the same revision.
-
-_TAG: Final = re.compile(r'(?:W/)?("[^"]*?)(?:-(?:gzip|br|zstd))?"')
-
-
-def names(header: str, tag: str) -> bool:
-    """Whether the header contains the entity tag, or `*`."""
-    return header.strip() == "*" or any(f'{named}"' == tag for named in _TAG.findall(header))
-
+from dkronpy.api.pages import REVALIDATE, redirect
+from dkronpy.api.requests import names
 
 # ---- The dashboard's files. Each is read once, and compressed when a browser first asks for it.
 #
@@ -152,28 +142,6 @@ _HEADERS: Final = {
     "X-Content-Type-Options": "nosniff",
 }
 _FOREVER: Final = "public, max-age=31536000, immutable"
-_REVALIDATE: Final = "no-cache"
-_PLACES: Final = frozenset({"/ui", "/dashboard"})
-
-
-def is_dashboard(request: web.Request) -> bool:
-    """Whether a request is for the dashboard's own files, which contain nothing secret."""
-    path = request.path
-    return path in _PLACES or path.startswith(("/ui/", "/dashboard/")) or (path == "/" and wants_page(request))
-
-
-def wants_page(request: web.Request) -> bool:
-    """Whether the client is a browser, or doesn't say what it takes. Programs say `*/*` or ask for JSON."""
-    return request.method in ("GET", "HEAD") and "text/html" in (request.headers.get("Accept") or "text/html")
-
-
-def redirect(request: web.Request) -> web.Response:
-    """Redirect to the dashboard, by a relative path because a proxy may serve this node under a prefix. What follows
-    `/dashboard/` in the addresses of Dkron 1 to 3 names the view."""
-    path = request.rel_url.raw_path
-    view = path.partition("/dashboard/")[2]
-    place = "../" * (path.count("/") - 1) + (f"ui/#/{view}" if view else "ui/")
-    return web.Response(status=302, headers={"Location": place, "Cache-Control": _REVALIDATE, "Vary": "Accept"})
 
 
 @cache
@@ -201,7 +169,7 @@ class DashboardRoutes:
         return redirect(request)
 
     async def page(self, request: web.Request) -> web.Response:
-        return _response(request, self._files.page, _REVALIDATE)
+        return _response(request, self._files.page, REVALIDATE)
 
     async def file(self, request: web.Request) -> web.Response:
         file = self._files.get(request.match_info["path"])

@@ -19,7 +19,7 @@ import uvloop
 from aiohttp import web
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.api.app import build
+from dkronpy.api.app import application, build
 from dkronpy.api.context import Services
 from dkronpy.api.definitions import checked_job
 from dkronpy.api.job_json import JobJson
@@ -208,10 +208,11 @@ async def api_node(
     store: Store | None = None,
     history: History | None = None,
     archive: Archive | None = None,
+    features: bool = True,
     **settings: Any,
 ) -> AsyncGenerator[ApiNode]:
     """Run a node with this store and history, in memory by default, and these `settings`. `archive` receives its
-    audit entries."""
+    audit entries. Without `features`, it has only the core's routes."""
     kept = store or MemoryStore()
     ended = history or MemoryHistory()
     await kept.open()
@@ -259,7 +260,7 @@ async def api_node(
         faults=faults,
         messenger=messenger,
     )
-    node.app = build(services, JobJson(mirror, now))
+    node.app = (build if features else application)(services, JobJson(mirror, now))
     try:
         yield node
     finally:

@@ -7,7 +7,6 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.api import joining
 from dkronpy.gossip.gossip import KeyReport
 from dkronpy.model.job import Job
 from dkronpy.model.member import EXECUTORS, Member
@@ -87,7 +86,7 @@ async def test_jobs_that_one_cannot_change_stay_until_all_is_chosen(node: ApiNod
 
 
 async def test_many_jobs_take_several_requests(api: TestClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(joining, "MOST_CHANGED", 25)
+    monkeypatch.setattr("dkronpy.api.untagged.MOST_CHANGED", 25)
     for number in range(26):
         await create(api, f"job{number}")
     answers = [await choose(api, "one"), await choose(api, "one")]
