@@ -11,11 +11,9 @@ import msgspec
 from aiohttp import web
 
 from dkronpy.catalog.migration_kinds import MOVES
-from dkronpy.catalog.mirror import Mirror, Versioned
-from dkronpy.leader.commit import Resources
-from dkronpy.leader.questions import OpenQuestions
+from dkronpy.catalog.mirror import Mirror
+from dkronpy.leader.resources import Term, TermTask
 from dkronpy.model.member import Member
-from dkronpy.model.records import Epoch
 from dkronpy.moving.asking import Asker
 from dkronpy.moving.observer import CHANGING, LOOKING, Observer
 from dkronpy.moving.switcher import Switcher
@@ -62,11 +60,11 @@ class Mover:
 
     # ---- the leader's tasks
 
-    async def lead(self, resources: Resources, epoch: Versioned[Epoch], questions: OpenQuestions) -> None:
+    async def lead(self, term: Term) -> None:
         """Do the leader's tasks until cancelled. A standby has none."""
-        if self._mirror.dormant:
+        if term.resources.holder.reason:
             await asyncio.Event().wait()  # a new role brings a new leader
-        ask = Asker(questions, epoch.value.node).ask
+        resources, ask = term.resources, Asker(term.questions, term.epoch.node).ask
         self._observer = Observer(self._mirror, resources.catalog.comparisons, ask, resources.members, resources.now)
         tasks = [self._observer.run, Switcher(resources.catalog, ask, resources.members).run]
         try:
@@ -131,3 +129,14 @@ class Mover:
                 log.debug("a connection about a look at the old schedulers has ended: %s", error)
 
         return websocket_handler(serve, max_msg_size=MAX_FRAME)
+
+
+class MovingTask(TermTask):
+    """The mover's part in one term."""
+
+    def __init__(self, mover: Mover, term: Term) -> None:
+        self._mover = mover
+        self._term = term
+
+    async def run(self) -> None:
+        await self._mover.lead(self._term)

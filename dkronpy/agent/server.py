@@ -7,6 +7,7 @@ import random
 import time
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from contextlib import AsyncExitStack
+from functools import partial
 from typing import Any
 
 from aiohttp import web
@@ -42,8 +43,10 @@ from dkronpy.election.clocks import Clocks, compare, compare_once
 from dkronpy.gossip.gossip import Gossip
 from dkronpy.history.contract import History, HistoryError
 from dkronpy.importing.crontab_pasted import read_pasted
-from dkronpy.leader.commit import Resources
+from dkronpy.leader.alert_task import AlertTask
 from dkronpy.leader.failure_log import FailureLog
+from dkronpy.leader.resources import Resources
+from dkronpy.leader.standby import StandbyHolder
 from dkronpy.leader.term import LeaderTerm
 from dkronpy.leader.upkeep import AuditKeeper, index_outputs, output_limit, prune
 from dkronpy.metrics import Metrics
@@ -61,6 +64,7 @@ from dkronpy.replication.history import history as replicated
 from dkronpy.replication.other_keys import OtherKeys
 from dkronpy.replication.server import Neighbours, Replication
 from dkronpy.replication.situation import Situation, introduction
+from dkronpy.reports.reporter import Reporter
 from dkronpy.rpc.dialer import Dialer
 from dkronpy.rpc.tls import Handler
 from dkronpy.standby.copier import Copier
@@ -312,18 +316,14 @@ class Server:
             now=time.time_ns,
             rng=self._rng,
             lost_after=self._settings().lost_after,
-            notify_after=self._settings().notify_after,
-            send=self._messenger.attempt,
             holds_lease=lambda: self.candidacy.leadership.holds_lease,
             compare_clock=self._check_clock,
-            find_role=self._liaison.find_role,
             suspected=self._suspected,
-            from_other=self._liaison.from_other,
+            tasks=[partial(AlertTask, self._messenger.attempt), Reporter.of, partial(moving.MovingTask, self._mover)],
+            holder=StandbyHolder(self.mirror, self._liaison.find_role, self._liaison.from_other),
         )
         store = None if self.replication is None else self.replication.here.membership.store_id
-        self._term = LeaderTerm(
-            resources, epoch, self._node, self._dialer, self._rpc_keys, self._changed, self._mover.lead, store
-        )
+        self._term = LeaderTerm(resources, epoch, self._node, self._dialer, self._rpc_keys, self._changed, store)
         return self._term
 
     def _node_offsets(self) -> Mapping[str, float]:

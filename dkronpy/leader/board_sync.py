@@ -7,14 +7,14 @@ from collections.abc import Sequence
 from typing import Final
 from urllib.parse import unquote
 
-from dkronpy.catalog.alert_kinds import ALARMS, CHANNELS, NOTIFICATIONS, SILENCES
+import msgspec
+
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.mirror import Change, Mirror
 from dkronpy.election.claims import Deposed
-from dkronpy.leader.commit import Resources
-from dkronpy.leader.standby import unscheduled_edit, without_fires
+from dkronpy.leader.resources import Resources
 from dkronpy.model.execution import parse_execution_id
-from dkronpy.model.job import Edit
+from dkronpy.model.job import Edit, Job
 from dkronpy.model.records import Cursor
 from dkronpy.planning.board import Board, Snapshot
 from dkronpy.planning.exclusions import Exclusions
@@ -29,14 +29,13 @@ async def load_board(resources: Resources, epoch: int) -> Board:
 
     100,000 jobs take seconds. Other tasks get turns meanwhile: the other servers would replace a silent leader, and
     then the next one, without end."""
-    mirror = resources.mirror
+    mirror, holder = resources.mirror, resources.holder
     edits = await unadopted_edits(mirror, resources.catalog.jobs)
     now, gaps, later = resources.now(), mirror.gaps, list[Change]()
     content = snapshot(mirror, edits, now)
-    if mirror.dormant:
-        content = without_fires(content)
-    board = Board(content, epoch=epoch, rng=resources.rng, now=now, notify_after=resources.notify_after, in_steps=True)
-    board.from_other = resources.from_other
+    if held := bool(holder.reason):
+        content = _without_fires(content)
+    board = Board(content, epoch=epoch, rng=resources.rng, now=now, in_steps=True)
     unsubscribe = mirror.subscribe(later.extend)
     try:
         for number, _ in enumerate(board.loading, 1):
@@ -46,25 +45,26 @@ async def load_board(resources: Resources, epoch: int) -> Board:
         unsubscribe()
     if mirror.gaps != gaps:
         raise Deposed(GAP)
+    holder.attach(board, held=held)
     for change in later:
-        apply_change(board, change, dormant=mirror.dormant)
+        apply_change(board, change, held=bool(holder.reason))
     return board
 
 
-def apply_change(board: Board, change: Change, *, dormant: bool) -> bool:
-    """Pass a change in the store to the board. Return whether the leader may have something to do. With `dormant`,
-    this cluster stands by."""
+def apply_change(board: Board, change: Change, *, held: bool) -> bool:
+    """Pass a change in the store to the board. Return whether the leader may have something to do. With `held`,
+    nothing may start at a time."""
     inbox, name, new = board.inbox, change.name, change.new
     match change.kind:
         case "edits":
-            inbox.edits.append((name, unscheduled_edit(new) if dormant else new))
+            inbox.edits.append((name, _unscheduled_edit(new) if held else new))
         case "jobs" | "activity" | "runs":  # most changes
             return False
         case "states":
             if new is None or new.adopted:  # the leader's own writes have a revision
                 return False
             inbox.states.append((name, new))
-        case "triggers" if new is not None and not (dormant and new.planned):
+        case "triggers" if new is not None and not (held and new.planned):
             inbox.triggers.append((name, int(change.key), new))
         case "kills" if new is not None:
             inbox.kills.append(((name, *parse_execution_id(change.key)), new.by))
@@ -82,19 +82,8 @@ def apply_change(board: Board, change: Change, *, dormant: bool) -> bool:
             board.queue.limit(unquote(name), None if new is None else new.max)
         case "calendars" if new is not None:
             board.exclusions = Exclusions({**board.exclusions.records, name: new})
-        case "channels":
-            board.set_channel(name, None if new is None else new.channel)
-        case "roles":
-            board.set_role(name, new)
-            return False
-        case "alarms":
-            board.agenda.set_alarm(unquote(name), new, board.now)
-        case "silences":
-            board.agenda.set_silence(name, new, board.now)
         case "timezone":
             return True
-        case "standby":
-            return new is not None and new.pending
         case _:
             return False
     return True
@@ -173,12 +162,6 @@ def snapshot(mirror: Mirror, edits: dict[str, Sequence[Edit]], now: int) -> Snap
         dependents={run: record.value.children for run, record in mirror.run_records.items() if record.value.children},
         imported={name: runs.value for name, runs in mirror.imported.items()},
         reports={run: report.value for run, report in mirror.host_reports.items()},
-        roles={name: role.value for name, role in mirror.roles.items()},
-        channels={name: record.value.channel for name, record in mirror.table(CHANNELS).items()},
-        channels_changed={name: record.value.since for name, record in mirror.table(CHANNELS).items()},
-        notifications={id: notification.value for id, notification in mirror.table(NOTIFICATIONS).items()},
-        alarms={name: alarm.value for name, alarm in mirror.table(ALARMS).items()},
-        silences={id: silence.value for id, silence in mirror.table(SILENCES).items()},
         node_limits=mirror.node_limits,
         reports_sent=frozenset(
             record.value.executions[place].key
@@ -192,3 +175,25 @@ def snapshot(mirror: Mirror, edits: dict[str, Sequence[Edit]], now: int) -> Snap
 def _adopted(mirror: Mirror, name: str) -> int:
     state = mirror.states.get(name)
     return 0 if state is None else state.value.adopted
+
+
+# ---- What the board gets during a hold.
+
+
+def _without_fires(snapshot: Snapshot) -> Snapshot:
+    """Return the store's content without anything that starts at a time."""
+    return msgspec.structs.replace(
+        snapshot,
+        jobs={name: _unscheduled(job) for name, job in snapshot.jobs.items()},
+        edits={name: [_unscheduled_edit(edit) for edit in edits] for name, edits in snapshot.edits.items()},
+        triggers={key: trigger for key, trigger in snapshot.triggers.items() if not trigger.planned},
+    )
+
+
+def _unscheduled_edit(edit: Edit) -> Edit:
+    return edit if edit.job is None else msgspec.structs.replace(edit, job=_unscheduled(edit.job))
+
+
+def _unscheduled(job: Job) -> Job:
+    """A dependent job stays enabled, so that a chain that has begun here ends here."""
+    return job if job.parents else msgspec.structs.replace(job, disabled=True)

@@ -15,7 +15,7 @@ from dkronpy.catalog.mirror import Versioned
 from dkronpy.election.claims import Deposed
 from dkronpy.history.contract import HistoryError, Query
 from dkronpy.leader.board_sync import unadopted_edits
-from dkronpy.leader.commit import Resources
+from dkronpy.leader.resources import Resources
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.job import Edit
 from dkronpy.model.records import Cursor, Epoch

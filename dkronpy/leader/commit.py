@@ -1,25 +1,16 @@
-"""What a leader works with, and its commits."""
+"""Commits steps one after the other, each guarded by the epoch and the cursor, and repeats a commit until its outcome
+is known."""
 
 from __future__ import annotations
 
 import asyncio
-import random
-from collections.abc import Awaitable, Callable, Collection, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Callable
 
-from dkronpy.catalog.alert_kinds import NOTIFICATIONS
-from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.keys import Keys, encode
-from dkronpy.catalog.mirror import Mirror, Versioned
-from dkronpy.config import Settings
+from dkronpy.catalog.mirror import Versioned
 from dkronpy.election.claims import Deposed
-from dkronpy.history.contract import History
-from dkronpy.leader.failure_log import FailureLog
-from dkronpy.leader.notifier import Send
-from dkronpy.metrics import Metrics
-from dkronpy.model.member import Member
 from dkronpy.model.records import Cursor, Epoch
-from dkronpy.planning.step import FromOther, Step
+from dkronpy.planning.step import Step
 from dkronpy.store.contract import (
     Conflict,
     Delete,
@@ -32,55 +23,6 @@ from dkronpy.store.contract import (
     TooLarge,
     Unavailable,
 )
-
-# ---- The parts of the server that outlast a term.
-
-
-async def no_other_clocks(fresh: bool) -> str | None:
-    """Return None: a server on its own has no clocks to compare with."""
-    del fresh
-    return None
-
-
-async def no_other_cluster() -> None:
-    """Do nothing: a cluster on its own always schedules."""
-
-
-@dataclass(frozen=True)
-class Resources:
-    store: Store
-    keys: Keys
-    mirror: Mirror
-    catalog: Catalog
-    history: History
-    metrics: Metrics
-    failure_log: FailureLog
-    settings: Callable[[], Settings]
-    members: Callable[[], Sequence[Member]]
-    now: Callable[[], int]
-    """Returns the time in ns since 1970."""
-    rng: random.Random
-    lost_after: int
-    """How long (ns) a node may be out of contact before its executions count as lost."""
-    send: Send
-    """Sends a notification, or returns why it can't."""
-    notify_after: int
-    """How long (ns) to wait after a failure for others before people are told."""
-    holds_lease: Callable[[], bool]
-    """Returns whether this server renewed its lease so recently that nodes may start executions for it."""
-    compare_clock: Callable[[bool], Awaitable[str | None]] = no_other_clocks
-    """Compares this server's clock with those of the others, unless that happened recently; with `True`, in any case.
-    Returns why this server may not lead, or None if its clock is right."""
-    find_role: Callable[[], Awaitable[None]] = no_other_cluster
-    """Records whether this cluster schedules or stands by for another one. Raises Deposed."""
-    suspected: Callable[[], Collection[str]] = frozenset
-    """Returns the members that gossip suspects to have failed."""
-    from_other: FromOther = field(default_factory=FromOther)
-    """What the other cluster of a pair has sent, and the leader has yet to write."""
-
-
-# ---- Commits steps one after the other, each guarded by the epoch and the cursor, and repeats a commit until its
-# outcome is known.
 
 RETRY_FIRST, RETRY_MAX = 0.05, 2.0
 """Seconds between attempts while the store can't be written."""
@@ -172,10 +114,8 @@ def operations_of(step: Step, keys: Keys) -> list[Operation]:
     for (name, group), trigger in step.triggers.items():
         change(keys.trigger(name, group), trigger)
     operations.extend(Delete(keys.kinds[kind].key(id)) for kind, id in step.done)
-    for id, notification in step.notifications.items():
-        change(keys.of(NOTIFICATIONS)(id), notification)
-    for node, limits in step.node_limits.items():
-        change(keys.node_limits(node), limits)
+    for (kind, id), other in step.records.items():
+        change(keys.kinds[kind].key(id), other)
     if step.cursor is not None:
         change(keys.cursor(), step.cursor)
     return operations

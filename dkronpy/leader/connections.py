@@ -11,7 +11,7 @@ from aiohttp import ClientError
 from msgspec.structs import replace
 
 from dkronpy.election.claims import Outdated
-from dkronpy.leader.commit import Resources
+from dkronpy.leader.resources import Resources
 from dkronpy.leader.sessions import NodeClocks, Session, Sessions
 from dkronpy.model.member import Member
 from dkronpy.model.options import Description

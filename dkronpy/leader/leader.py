@@ -12,26 +12,24 @@ from dkronpy.catalog.mirror import Change, Versioned
 from dkronpy.election.claims import Deposed
 from dkronpy.election.clocks import Jumps, apart
 from dkronpy.leader.board_sync import GAP, apply_change
-from dkronpy.leader.commit import Committer, Resources
+from dkronpy.leader.commit import Committer
 from dkronpy.leader.connections import ExecutorKeeper
 from dkronpy.leader.figures import FigureKeeper
 from dkronpy.leader.history_writer import HistoryWriter, Stored
-from dkronpy.leader.notifier import Notifier
+from dkronpy.leader.resources import Resources, Term
 from dkronpy.leader.sessions import Session, Sessions
-from dkronpy.leader.standby import must_switch
 from dkronpy.leader.upkeep import Deletion
 from dkronpy.metrics import LeaderView
-from dkronpy.model.notification import Notification
+from dkronpy.model.execution import OutputChunk
+from dkronpy.model.order import Started
 from dkronpy.model.records import Epoch
 from dkronpy.model.units import SECOND
 from dkronpy.planning.board import Board
 from dkronpy.planning.counters import Folded
 from dkronpy.planning.missing_nodes import awaits_its_node
-from dkronpy.planning.oncall.outbox import Delivery
 from dkronpy.planning.plan import plan
 from dkronpy.planning.results import OUT_OF_CONTACT
 from dkronpy.planning.step import Dispatch, Step
-from dkronpy.reports.reporter import Reporter
 from dkronpy.runner.spool import CAP
 from dkronpy.schedule.zones import default_zone
 from dkronpy.tasks import needed
@@ -56,11 +54,11 @@ OVERDUE = 1.0
 """It is a fault if fires are due and none has been decided for this long (seconds). /health reports it only if it
 lasts."""
 STALLED = 5 * SECOND
-"""If the leader has stood still for this long (ns), a standby may have taken over."""
+"""If the leader has stood still for this long (ns), another scheduler may have taken over."""
 
 
 class Leader:
-    """Leads from a loaded board until `stop`, or until the clock is set or the cluster's role or zone changes."""
+    """Leads from a board until `stop`, or until the clock is set, the zone changes, or a hold begins or ends."""
 
     def __init__(self, resources: Resources, epoch: Versioned[Epoch], board: Board, jumps: Jumps) -> None:
         """Take over a board. Nothing may be awaited between loading it and this call, or changes are missed. `jumps`
@@ -72,15 +70,7 @@ class Leader:
         self._committer = Committer(
             resources.store, resources.keys, epoch, mirror.cursor, resources.metrics.commit_seconds.observe
         )
-        self._reporter = Reporter(
-            board,
-            history,
-            resources.catalog.feed,
-            resources.settings,
-            self._wake.set,
-            resources.metrics.reported,
-        )
-        self._history = HistoryWriter(history, resources.catalog.feed, self._acknowledge, self._reporter.output_coming)
+        self._history = HistoryWriter(history, resources.catalog.feed, self._acknowledge, self._output_coming)
         self.sessions = Sessions(
             epoch.value,
             board.inbox,
@@ -88,19 +78,14 @@ class Leader:
             now=resources.now,
             holds_lease=resources.holds_lease,
             wake=self._wake.set,
-            started=self._reporter.started,
+            started=self._started,
             secret=resources.catalog.secrets.opened,
         )
         board.spools = self.sessions.spools
         self._figures = FigureKeeper(history, resources.metrics.text.quantiles, board.jobs, board.states, self._folded)
         self._deletion = Deletion(resources, board.inbox, self._figures, self._wake.set)
-        self._notifier = Notifier(
-            board.outbox.notifications,
-            resources.send,
-            self._delivered,
-            may_send=self._may_send,
-            now=resources.now,
-        )
+        term = Term(resources, epoch.value, board, self.sessions.questions, self._wake.set)
+        self._tasks = [make(term) for make in resources.tasks]
         self._executors = ExecutorKeeper(resources, self.sessions.offers)
         self._gaps = mirror.gaps
         self._unsubscribe = mirror.subscribe(self._apply_changes)
@@ -144,16 +129,15 @@ class Leader:
             self._history.add_result(execution, None)
         for name in board.spent():
             self._deletion.delete_job(name)
-        role = ", as a standby" if resources.mirror.dormant else ""
+        role = f", {reason}" if (reason := resources.holder.reason) else ""
         log.info("leading: %d jobs%s", len(resources.mirror.jobs), role, extra={"epoch": self.epoch})
         try:
             async with asyncio.TaskGroup() as group:
                 works = (
                     self._history.run,
-                    self._reporter.run,
                     self._figures.run,
                     self._deletion.run,
-                    self._notifier.run,
+                    *(task.run for task in self._tasks),
                     self._executors.run,
                     self._check_nodes,
                     self._check_mirror,
@@ -178,11 +162,11 @@ class Leader:
             self._wake.clear()
             now = resources.now()
             if now - before > STALLED:
-                await resources.find_role()
+                await resources.holder.check()
                 now = resources.now()
             before = now
             clock_set = self._clock_was_set(now)
-            if clock_set or must_switch(resources.mirror, board) or board.zone is not default_zone():
+            if clock_set or resources.holder.must_switch(board) or board.zone is not default_zone():
                 # The next leader starts from the mirror, in the same epoch.
                 await mirror_reaches(resources, self._committer.revision)
                 self.clock_set = clock_set
@@ -193,7 +177,6 @@ class Leader:
             board.members = resources.members()
             board.suspected = resources.suspected()
             board.drained = resources.mirror.drains.keys()
-            board.backfilling = () if (pairing := resources.mirror.pairing) is None else pairing.value.backfilling
             sessions = self.sessions.current()
             for node, inventory in board.inbox.inventories:
                 self._history.add_inventory(node, inventory, now)
@@ -229,20 +212,19 @@ class Leader:
             self._deletion.delete_job(name)
         for name, until in step.purge:
             self._deletion.purge_job(name, until)
-        self._notifier.committed(step.notifications)
+        for task in self._tasks:
+            task.committed(step)
         self._figures.committed(step.states)
         self._resources.metrics.stepped(step)
         self._resources.failure_log.add(execution for execution, _ in step.results)
 
-    def _may_send(self, notification: Notification) -> bool:
-        board, resources = self._board, self._resources
-        silenced = board.agenda.holds_back(notification, resources.now())
-        return resources.holds_lease() and not board.on_trial and not silenced
+    def _started(self, message: Started) -> None:
+        for task in self._tasks:
+            task.started(message)
 
-    def _delivered(self, delivery: Delivery) -> None:
-        """Record that a notification was sent, or why not."""
-        self._board.outbox.deliveries.append(delivery)
-        self._wake.set()
+    async def _output_coming(self, chunks: Sequence[OutputChunk]) -> None:
+        for task in self._tasks:
+            await task.output_coming(chunks)
 
     def _folded(self, name: str, folded: Folded) -> None:
         """Note that the history's digests include these observations, so that the job's state has room for others."""
@@ -251,19 +233,28 @@ class Leader:
             self._wake.set()
 
     def _acknowledge(self, stored: Stored) -> None:
-        """Let nodes delete the results and output that the history now holds, and report on the executions."""
+        """Let nodes delete the results and output that the history now holds, and let the runs leave the store."""
         self.sessions.acknowledge(stored)
-        if stored.executions:
-            self._reporter.add(stored.executions)
+        done = stored.executions
+        for task in self._tasks:
+            done = task.stored(done)
+        if done:
+            self._board.inbox.stored.extend(done)
+            self._wake.set()
 
     def _apply_changes(self, changes: Sequence[Change]) -> None:
         """Pass on what users have written to the store."""
-        dormant = self._resources.mirror.dormant
+        holder = self._resources.holder
+        held = bool(holder.reason)
         for change in changes:
             if change.kind == "clears" and change.new is not None:
                 self._deletion.clear_history(change.name)
-            elif apply_change(self._board, change, dormant=dormant):
+            elif apply_change(self._board, change, held=held):
                 self._wake.set()
+        if holder.changed(self._board, changes):
+            self._wake.set()
+        for task in self._tasks:
+            task.changed(changes)
 
     # ---- waiting
 

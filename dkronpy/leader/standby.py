@@ -5,80 +5,81 @@ cluster, so the fires since then are caught up as after any outage, and the mess
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable, Sequence
+
 import msgspec
 
 from dkronpy.catalog.keys import encode
-from dkronpy.catalog.mirror import Mirror, Versioned
+from dkronpy.catalog.mirror import Change, Mirror, Versioned
 from dkronpy.catalog.standby_kinds import PAIRING
 from dkronpy.catalog.writing import guard
 from dkronpy.election.claims import Deposed
-from dkronpy.leader.commit import Resources
-from dkronpy.model.job import Edit, Job
+from dkronpy.leader.resources import Holder, Resources
 from dkronpy.model.records import Cursor, Epoch
-from dkronpy.planning.board import Board, Snapshot
+from dkronpy.planning.board import Board
+from dkronpy.planning.standby import FromOther, StandbyHold
 from dkronpy.store.contract import Conflict, Put, StoreError
 
-# ---- What the board of a standby gets.
 
+class StandbyHolder(Holder):
+    """Holds the fires while this cluster stands by. `find_role` records whether it does."""
 
-def without_fires(snapshot: Snapshot) -> Snapshot:
-    """Return the store's content without anything that starts at a time."""
-    return msgspec.structs.replace(
-        snapshot,
-        standby=True,
-        jobs={name: _unscheduled(job) for name, job in snapshot.jobs.items()},
-        edits={name: [unscheduled_edit(edit) for edit in edits] for name, edits in snapshot.edits.items()},
-        triggers={key: trigger for key, trigger in snapshot.triggers.items() if not trigger.planned},
-    )
+    def __init__(self, mirror: Mirror, find_role: Callable[[], Awaitable[None]], from_other: FromOther) -> None:
+        self._mirror = mirror
+        self._find_role = find_role
+        self._from_other = from_other
 
+    @property
+    def reason(self) -> str:
+        mine = self._mirror.get(PAIRING, None)
+        return "as a standby" if mine is not None and mine.value.dormant else ""
 
-def unscheduled_edit(edit: Edit) -> Edit:
-    return edit if edit.job is None else msgspec.structs.replace(edit, job=_unscheduled(edit.job))
+    async def check(self) -> None:
+        await self._find_role()
 
+    def attach(self, board: Board, *, held: bool) -> None:
+        board.hold = StandbyHold(board, self._from_other, active=held)
+        self.changed(board, ())
 
-def _unscheduled(job: Job) -> Job:
-    """A dependent job stays enabled, so that a chain that has begun here ends here."""
-    return job if job.parents else msgspec.structs.replace(job, disabled=True)
+    def changed(self, board: Board, changes: Sequence[Change]) -> bool:
+        mine = self._mirror.get(PAIRING, None)
+        board.hold.backfills = () if mine is None else mine.value.backfilling
+        return mine is not None and mine.value.pending and any(change.kind == PAIRING.name for change in changes)
 
+    def must_switch(self, board: Board) -> bool:
+        """Whether the role has changed, and the board has finished what belongs to the old one."""
+        if (mine := self._mirror.get(PAIRING, None)) is None or not mine.value.pending:
+            return False
+        copying = board.hold.active and self._from_other.states
+        return not (board.backlogs or board.upcoming_edits or board.inbox.edits or copying)
 
-# ---- Changes of the role.
-
-
-def must_switch(mirror: Mirror, board: Board) -> bool:
-    """Whether the role has changed, and the board has finished what belongs to the old one."""
-    if mirror.pairing is None or not mirror.pairing.value.pending:
-        return False
-    copying = board.standby and board.from_other.states
-    return not (board.backlogs or board.upcoming_edits or board.inbox.edits or copying)
-
-
-async def switch(resources: Resources, epoch: Versioned[Epoch]) -> None:
-    """Take up a new role, before the board is loaded. Raises Deposed."""
-    mirror, keys = resources.mirror, resources.keys
-    while (mine := mirror.pairing) is not None and mine.value.pending:
-        new = msgspec.structs.replace(mine.value, pending=False)
-        old = Cursor(resources.now()) if mirror.cursor is None else mirror.cursor.value
-        operations: list[Put] = []
-        if not new.standby:
-            if resources.from_other.states:
-                return  # only the board of a standby writes them
-            if not _all_adopted(mirror):
-                return  # a copy that is adopted later would owe the fires since it was written in the other cluster
-            cursor = Cursor(*new.position(old), old.commit + 1, notified=new.notified or old.notified)
-            operations.append(Put(keys.cursor(), encode(cursor)))
-        elif not new.copied:  # the states are still those of this cluster
-            new = msgspec.structs.replace(new, notified=old.notified)
-        operations.append(Put(keys.of(PAIRING)(), encode(new)))
-        seen = mirror.revision
-        try:
-            guards = [guard(keys.epoch(), epoch), guard(keys.of(PAIRING)(), mine)]
-            await mirror.reached(await resources.store.commit(guards, operations))
-        except Conflict as conflict:
-            if conflict.key == keys.epoch():
-                raise Deposed("another server has claimed the lead") from None
-            await mirror.reached(seen + 1)
-        except StoreError as error:
-            raise Deposed(f"can't switch between scheduling and standing by: {error}") from error
+    async def switch(self, resources: Resources, epoch: Versioned[Epoch]) -> None:
+        """Take up a new role, before the board is loaded. Raises Deposed."""
+        mirror, keys = resources.mirror, resources.keys
+        while (mine := mirror.get(PAIRING, None)) is not None and mine.value.pending:
+            new = msgspec.structs.replace(mine.value, pending=False)
+            old = Cursor(resources.now()) if mirror.cursor is None else mirror.cursor.value
+            operations: list[Put] = []
+            if not new.standby:
+                if self._from_other.states:
+                    return  # only the board of a standby writes them
+                if not _all_adopted(mirror):
+                    return  # a copy that is adopted later would owe the fires since the other cluster wrote it
+                cursor = Cursor(*new.position(old), old.commit + 1, notified=new.notified or old.notified)
+                operations.append(Put(keys.cursor(), encode(cursor)))
+            elif not new.copied:  # the states are still those of this cluster
+                new = msgspec.structs.replace(new, notified=old.notified)
+            operations.append(Put(keys.of(PAIRING)(), encode(new)))
+            seen = mirror.revision
+            try:
+                guards = [guard(keys.epoch(), epoch), guard(keys.of(PAIRING)(), mine)]
+                await mirror.reached(await resources.store.commit(guards, operations))
+            except Conflict as conflict:
+                if conflict.key == keys.epoch():
+                    raise Deposed("another server has claimed the lead") from None
+                await mirror.reached(seen + 1)
+            except StoreError as error:
+                raise Deposed(f"can't switch between scheduling and standing by: {error}") from error
 
 
 def _all_adopted(mirror: Mirror) -> bool:

@@ -3,20 +3,16 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
-from typing import Any
 
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.election.clocks import Jumps, apart
 from dkronpy.garbage import collect_only_new
 from dkronpy.leader.board_sync import load_board
 from dkronpy.leader.clock_correction import ClockCorrection
-from dkronpy.leader.commit import Resources
 from dkronpy.leader.connections import keep_local_session, keep_session
 from dkronpy.leader.leader import Leader, mirror_reaches
-from dkronpy.leader.questions import OpenQuestions
+from dkronpy.leader.resources import Resources
 from dkronpy.leader.sessions import NodeClocks, Sessions
-from dkronpy.leader.standby import switch
 from dkronpy.model.records import Epoch
 from dkronpy.model.store_id import StoreId
 from dkronpy.node.node import Node
@@ -27,7 +23,7 @@ from dkronpy.tasks import needed
 
 class LeaderTerm:
     """One term of this server as the leader. `members_changed` is set whenever the members may have changed.
-    `move_jobs` runs beside each leader until it is cancelled. `store` is None for an outside store."""
+    `store` is None for an outside store."""
 
     def __init__(
         self,
@@ -37,7 +33,6 @@ class LeaderTerm:
         dialer: Dialer,
         keys: Keys,
         members_changed: asyncio.Event,
-        move_jobs: Callable[[Resources, Versioned[Epoch], OpenQuestions], Coroutine[Any, Any, None]],
         store: StoreId | None,
     ) -> None:
         self.leader: Leader | None = None
@@ -49,7 +44,6 @@ class LeaderTerm:
         self._dialer = dialer
         self._keys = keys
         self._members_changed = members_changed
-        self._move_jobs = move_jobs
         self._store = store
         self._correction = ClockCorrection(resources, epoch)
         self._stopping = False
@@ -78,10 +72,7 @@ class LeaderTerm:
                     leader.stop()
                 async with asyncio.TaskGroup() as group:
                     sessions = needed(group, self._keep_sessions(leader.sessions), "the sessions with the nodes")
-                    moves = self._move_jobs(self._resources, self._epoch, leader.sessions.questions)
-                    moving = needed(group, moves, "moving jobs")
                     await leader.run()
-                    moving.cancel()
                     sessions.cancel()
                 if self._stopping:
                     return
@@ -119,7 +110,7 @@ async def take_over(resources: Resources, epoch: Versioned[Epoch], correction: C
     future. Raises Deposed."""
     jumps = Jumps(apart(resources.now()))
     await mirror_reaches(resources, epoch.revision)
-    await resources.find_role()
+    await resources.holder.check()
     await correction.run()
-    await switch(resources, epoch)
+    await resources.holder.switch(resources, epoch)
     return Leader(resources, epoch, await load_board(resources, epoch.value.epoch), jumps)

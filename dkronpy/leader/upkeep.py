@@ -15,8 +15,8 @@ from dkronpy.catalog.writing import JobError
 from dkronpy.config import Settings
 from dkronpy.election.clocks import Jumps, apart
 from dkronpy.history.contract import AuditLog, History, HistoryError, OutputLimit, Retention
-from dkronpy.leader.commit import Resources
 from dkronpy.leader.figures import FigureKeeper
+from dkronpy.leader.resources import Resources
 from dkronpy.logs import FirstFailure
 from dkronpy.model.job import Job
 from dkronpy.model.retention import NO_LIMIT, limits

@@ -109,11 +109,12 @@ class Metrics:
         """Count a report that was `delivered` or `given_up`."""
         self._reports.labels(receiver, outcome).inc()
 
+    def notified(self, outcome: str) -> None:
+        """Count a notification that was `sent` or `given_up`."""
+        self._notifications.labels(outcome).inc()
+
     def stepped(self, step: Step) -> None:
-        """Count the decisions of a committed step, the executions that it archived and the notifications that ended."""
-        for notification in step.notifications.values():
-            if notification is not None and notification.ended:
-                self._notifications.labels("sent" if notification.sent else "given_up").inc()
+        """Count the decisions of a committed step, and the executions that it archived."""
         for execution in step.decided:
             if execution.reason == Reason.SHADOW:
                 continue

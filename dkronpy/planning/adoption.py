@@ -90,12 +90,7 @@ def _adopt(board: Board, step: Step, name: str, edits: Sequence[Edit]) -> None:
         decided=max((sweep.to for sweep in board.cursor.sweeps), default=0),
         settled=() if settled is None else settled.since(since),
     )
-    if not board.standby and (newest is None or newest.disabled or newest.shadow):  # a standby disables its jobs
-        state = msgspec.structs.replace(state, outage=None, flapping=None, overlaps=0)
-    if state.in_trouble or (state.told is not None and state.told.after.heard) or name in board.agenda.awaited:
-        board.agenda.add((name,), board.now)
-    if newest is not None and newest.parents:  # it may be blocked, and make a broken job urgent
-        board.agenda.add(sorted(one for one in board.agenda.watched if one in board.dependents), board.now)
+    state = board.observer.adopted(state, name, newest)
     if newest is None:
         board.forget(name)
     else:

@@ -175,7 +175,7 @@ def start_backfills(board: Board, step: Step, now: int) -> None:
         job = board.jobs.get(name)
         if job is None or wanted.since < job.created or name in board.backlogs or not step.room(3):
             continue
-        if name in board.backfilling:
+        if name in board.hold.backfills:
             continue  # so that its fires keep their order, and no more of them run at once than was asked for
         state = board.state(name)
         progress = was = progress_of(wanted, state)

@@ -13,32 +13,25 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 import msgspec
 
-from dkronpy.model.access import Role
 from dkronpy.model.calendar import CalendarRecord
-from dkronpy.model.channel import Channel
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.external_runs import HostReport
 from dkronpy.model.figures import MAX_RECENT
 from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.limits import Limits
 from dkronpy.model.member import Member, with_limits
-from dkronpy.model.notification import Alarm, Notification
 from dkronpy.model.order import Inventory, Key, Started
 from dkronpy.model.records import Backfill, Cursor, ImportedRuns, Pause, TriggerRecord
-from dkronpy.model.silence import Silence
 from dkronpy.model.units import SECOND
 from dkronpy.planning.counters import Folded
 from dkronpy.planning.definitions import Definitions
 from dkronpy.planning.exclusions import Exclusions
 from dkronpy.planning.node_limits import NodeLimits
-from dkronpy.planning.oncall.agenda import Agenda
-from dkronpy.planning.oncall.chains import is_urgent
-from dkronpy.planning.oncall.outbox import Outbox
 from dkronpy.planning.run import Run, RunQueue
+from dkronpy.planning.seams import Hold, Observer
 from dkronpy.planning.start_failures import StartFailures
-from dkronpy.planning.step import FromOther, Inbox
+from dkronpy.planning.step import Inbox
 from dkronpy.planning.targeting import Candidates
-from dkronpy.planning.teams import Teams
 
 STARTED_DELAY = 100_000_000
 """How long (ns) to hold back the report of a start. If the execution ends by then, one write records both."""
@@ -75,44 +68,22 @@ class Snapshot(msgspec.Struct, frozen=True):
     """Runs of another system that are to be counted, by job."""
     reports: Mapping[tuple[str, str], HostReport] = {}
     """What hosts have reported about runs elsewhere, by job and id."""
-    roles: Mapping[str, Role] = {}
-    channels: Mapping[str, Channel] = {}
-    channels_changed: Mapping[str, int] = {}
-    """When (ns) each channel was last changed."""
-    notifications: Mapping[str, Notification] = {}
-    alarms: Mapping[str, Alarm] = {}
-    silences: Mapping[str, Silence] = {}
     node_limits: Mapping[str, Limits] = {}
     reports_sent: frozenset[Key] = frozenset()
     """Executions whose reports were delivered or given up."""
-    standby: bool = False
-    """Whether this cluster stands by for another one."""
 
 
 class Board(Definitions):
-    """The jobs, their states and the runs in flight. The leader sets `members`, `suspected`, `drained`, `backfilling`
-    and `spools` before each plan, and `pause`, `env`, `exclusions` and the queue's limits when they change. Everything
-    else goes through the `inbox` and `from_other`."""
+    """The jobs, their states and the runs in flight. The leader sets `members`, `suspected`, `drained` and `spools`
+    before each plan, and `pause`, `env`, `exclusions` and the queue's limits when they change. Everything else goes
+    through the `inbox`. Features set `observer` and `hold` once, between the loading and the first plan."""
 
-    def __init__(
-        self,
-        snapshot: Snapshot,
-        *,
-        epoch: int,
-        rng: random.Random,
-        now: int,
-        notify_after: int = 60 * SECOND,
-        in_steps: bool = False,
-    ) -> None:
+    def __init__(self, snapshot: Snapshot, *, epoch: int, rng: random.Random, now: int, in_steps: bool = False) -> None:
         """With `in_steps`, the board can't be used until the caller has gone through `loading`."""
         super().__init__(snapshot.cursor, snapshot.states)
         self.inbox = Inbox()
-        self.standby = snapshot.standby
-        self.from_other = FromOther()
-        self.own_leftovers: list[str] = []
-        """Jobs that have leftovers from when this cluster stood by."""
-        self.backfilling: Collection[str] = ()
-        """Jobs whose backfills have runs in flight in the other cluster."""
+        self.observer = Observer()
+        self.hold = Hold()
         self.epoch = epoch
         self.rng = rng
         self.now = now
@@ -170,16 +141,8 @@ class Board(Definitions):
         """How many observations of each job the history's digests hold, as far as this leader knows."""
         self.purging: dict[str, int] = {}
         """Deleted jobs whose history is to be deleted up to this group, once the board has no such run."""
-        self._roles = dict(snapshot.roles)
-        self._teams = Teams(self._roles.values())
-        self.outbox = Outbox(snapshot.channels, snapshot.notifications, snapshot.channels_changed)
-        # Leaders older than notifications drop that field of the cursor.
-        notified = snapshot.cursor.notified or max((one.made for one in snapshot.notifications.values()), default=0)
-        self.agenda = Agenda(snapshot.alarms, snapshot.silences, notified=notified, after=notify_after)
         self.crowded = False
         """Whether the last step had no room left."""
-        self.overdue_at = 0
-        """When (ns) to look for overdue runs again."""
         self.loading = self._load(snapshot, now)
         """Loads one job with each step."""
         if not in_steps:
@@ -216,10 +179,6 @@ class Board(Definitions):
         for name, state in snapshot.states.items():
             if state.purge:
                 self.purging[name] = state.purge
-            if state.leftovers is not None:
-                self.own_leftovers.append(name)
-        self.outbox.give_up_deleted(now)
-        self.agenda.load(self.states, now)
 
     # ---- inputs
 
@@ -262,25 +221,6 @@ class Board(Definitions):
             self.backfills.pop(name, None)
         elif progress is None or progress.since != wanted.since or not progress.ended:
             self.backfills[name] = wanted
-
-    def set_channel(self, name: str, channel: Channel | None) -> None:
-        """Note that a channel has changed, or is deleted."""
-        self.outbox.set_channel(name, channel, self.now)
-        self.agenda.channels_changed(self.now)
-
-    def set_role(self, name: str, role: Role | None) -> None:
-        """Note that a role has changed, or is deleted."""
-        if role is None:
-            self._roles.pop(name, None)
-        else:
-            self._roles[name] = role
-        self._teams = Teams(self._roles.values())
-
-    def team_of(self, name: str) -> str:
-        return self._teams.of(name, self.known_job(name))
-
-    def is_urgent(self, job: Job) -> bool:
-        return is_urgent(job, self.current, self.dependents)
 
     def kill(self, key: Key, by: str) -> None:
         """End an execution, or cancel a trigger."""
@@ -343,16 +283,13 @@ class Board(Definitions):
             self.ended_runs,
             self.backlogs,
             self.cursor.sweeps,
-            self.outbox.deliveries,
-            self.outbox.unwritten,
             self.node_limits.unwritten,
-            self.agenda.is_busy,
         )
         if any(work) or (self.queue.by_job and self.queue.changed and not self.paused):
             return now
         times = [edits[0].since for edits in self.upcoming_edits.values()]
-        if (next_round := self.agenda.next_round) is not None:
-            times.append(next_round)
+        if (wanted := self.observer.wake_at(now)) is not None:
+            times.append(wanted)
         if self.later_triggers:
             times.append(self.later_triggers[0][0])
         if inbox.started:

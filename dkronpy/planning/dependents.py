@@ -76,7 +76,7 @@ def start_dependents(board: Board, step: Step, now: int) -> None:
 
 def trigger_dependent(board: Board, step: Step, name: str, parent: ParentRun, now: int) -> None:
     """Start a dependent job because a parent's run has met its condition. If other parents have yet to meet theirs,
-    keep the run until then. A standby only keeps it: the cluster that schedules knows the other parents' runs."""
+    keep the run until then. During a hold, it is only kept: the scheduler in charge knows the other parents' runs."""
     job = board.jobs.get(name)
     dependency = None if job is None else job.dependency
     if dependency is None or parent.job not in dependency.names:
@@ -84,7 +84,7 @@ def trigger_dependent(board: Board, step: Step, name: str, parent: ParentRun, no
     started: Sequence[ParentRun] = (parent,)
     if not dependency.alone:
         state = board.state(name)
-        met, started = ((*state.met, parent), ()) if board.standby else join(dependency, state.met, parent)
+        met, started = ((*state.met, parent), ()) if board.hold.active else join(dependency, state.met, parent)
         step.set_state(board.states, name, msgspec.structs.replace(state, met=met))
     if started:
         group = board.free_group(name, now)

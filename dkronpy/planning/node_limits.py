@@ -44,4 +44,4 @@ class NodeLimits:
         """Add the changes to the step, while it has room."""
         while self.unwritten and step.room(1):
             node = self.unwritten.pop()
-            step.put_limits(node, self.by_node.get(node))
+            step.put("limits", node, self.by_node.get(node))

@@ -15,6 +15,7 @@ from dkronpy.model.job import Job, JobState, JobStatus
 from dkronpy.model.outage import SLOW, Event, Outage, Problem
 from dkronpy.model.told import Told
 from dkronpy.model.units import SECOND, whole_seconds
+from dkronpy.planning.alerts import Alerts
 from dkronpy.planning.board import Board
 from dkronpy.planning.counters import KNOWN, usual_duration
 from dkronpy.planning.fires import next_fire
@@ -36,7 +37,7 @@ _WEIGHT: Final = {Problem.UNUSUAL: 0, Problem.LATE: 1, Problem.LONG: 1, Problem.
 
 
 def failing(
-    board: Board,
+    alerts: Alerts,
     state: JobState,
     job: str,
     problem: Problem,
@@ -51,16 +52,17 @@ def failing(
     by_hand: bool = False,
 ) -> JobState:
     """Return the job's state with a problem of one run, or of `count` fires. It begins an outage or continues one."""
+    board = alerts.board
     if is_silent(board, job):
         return state
-    agenda, old, now = board.agenda, state.outage, board.now
+    agenda, old, now = alerts.agenda, state.outage, board.now
     if not covers(old, Problem.MISSED):
         count += state.overlaps  # the runs that were displaced just before the outage belong to it
     where = (*where[:_NAMED], "") if len(where) > _NAMED else tuple(where or filter(None, [node]))
     new = Outage(problem, since, agenda.due(now), group, group, count, node, detail)
     new = replace(new, noticed=now, where=where, cause=cause, by_hand=by_hand, overdue=problem in SLOW)
-    if old is None or (old.ended and not _is_resumed(board, job, state, old)):
-        outage, state = following(board, job, old, new), replace(state, told=state.told or Told())
+    if old is None or (old.ended and not _is_resumed(alerts, job, state, old)):
+        outage, state = following(alerts, job, old, new), replace(state, told=state.told or Told())
     else:
         count = 0 if group == old.last else count
         outage = _continued(old, replace(new, count=count))
@@ -99,26 +101,29 @@ def _continued(old: Outage, new: Outage) -> Outage:
     )
 
 
-def following(board: Board, job: str, old: Outage | None, new: Outage) -> Outage:
+def following(alerts: Alerts, job: str, old: Outage | None, new: Outage) -> Outage:
     """Return a new outage, marked as a relapse if the one before it has only just ended."""
+    board = alerts.board
     if old is None or old.ended + SPACING <= board.now or old.by_hand or new.by_hand or not _is_ripe(board, job, old):
         return new
-    known = old.relapse and not _is_worse(old, new.problem, new.node) and not board.outbox.may_have_told(job, old.ended)
+    known = (
+        old.relapse and not _is_worse(old, new.problem, new.node) and not alerts.outbox.may_have_told(job, old.ended)
+    )
     return replace(new, relapse=True, continues=(old.continues or old.due) if known else 0)
 
 
-def _is_resumed(board: Board, name: str, state: JobState, ended: Outage) -> bool:
+def _is_resumed(alerts: Alerts, name: str, state: JobState, ended: Outage) -> bool:
     """Whether a failure continues an outage whose end nobody knows yet. It doesn't if failures in a row are what
     counts, unless there were enough and that has yet to be told."""
-    job = board.known_job(name)
+    job = alerts.board.known_job(name)
     if job is not None and job.notify.after:
-        return is_untold(board, job, ended) and not state.flaps
-    return board.agenda.is_pending(ended) and not state.flaps and not board.outbox.may_have_told(name, ended.ended)
+        return is_untold(alerts, job, ended) and not state.flaps
+    return alerts.agenda.is_pending(ended) and not state.flaps and not alerts.outbox.may_have_told(name, ended.ended)
 
 
-def is_untold(board: Board, job: Job, outage: Outage | None) -> bool:
+def is_untold(alerts: Alerts, job: Job, outage: Outage | None) -> bool:
     """Whether the outage is worth a message, and the round that sends it is still to come."""
-    return outage is not None and outage.due > board.agenda.notified and is_ripe(job, outage, board.now)
+    return outage is not None and outage.due > alerts.agenda.notified and is_ripe(job, outage, alerts.board.now)
 
 
 def _is_ripe(board: Board, name: str, outage: Outage) -> bool:
@@ -148,9 +153,9 @@ def _is_worse(outage: Outage, problem: Problem, node: str) -> bool:
     return _WEIGHT[problem] > _WEIGHT[outage.problem] or (on_its_own and outage.node != "")
 
 
-def recovered(board: Board, state: JobState, job: str, *, by_hand: bool = False) -> JobState:
+def recovered(alerts: Alerts, state: JobState, job: str, *, by_hand: bool = False) -> JobState:
     """Return the job's state after a run that succeeded."""
-    old, agenda, now = state.outage, board.agenda, board.now
+    old, agenda, now = state.outage, alerts.agenda, alerts.board.now
     if (flapping := state.flapping) is not None:
         forgotten = not flapping.lasts and now > flapping.failed + CLOSE and job not in agenda.open
         state = replace(state, flapping=None if forgotten else replace(flapping, runs=flapping.runs + 1))
@@ -162,33 +167,34 @@ def recovered(board: Board, state: JobState, job: str, *, by_hand: bool = False)
     # If nobody knows of the outage yet, the message about it also says that it has ended.
     news = old.due <= agenda.notified and old.problem is not Problem.UNUSUAL
     outage = replace(old, ended=now, recovery_due=agenda.due(now) if news else 0, by_hand=old.by_hand or by_hand)
-    if news and _has_ripened_unheard(board, job, state, outage):
+    if news and _has_ripened_unheard(alerts, job, state, outage):
         outage = replace(outage, due=agenda.due(now), recovery_due=0, continues=old.continues or old.due)
     return replace(state, outage=outage)
 
 
-def _has_ripened_unheard(board: Board, name: str, state: JobState, outage: Outage) -> bool:
+def _has_ripened_unheard(alerts: Alerts, name: str, state: JobState, outage: Outage) -> bool:
     """Whether the outage has lasted as long as the job's `after` asks for, but nobody has heard of it. The round for
     that moment comes late if the leader changes."""
-    job = board.known_job(name)
-    if job is None or not job.notify.patience or state.told is None or not is_ripe(job, outage, board.now):
+    job = alerts.board.known_job(name)
+    if job is None or not job.notify.patience or state.told is None or not is_ripe(job, outage, alerts.board.now):
         return False
-    return all(heard.about != outage.due for heard in state.told.at(board.agenda.notified).heard)
+    return all(heard.about != outage.due for heard in state.told.at(alerts.agenda.notified).heard)
 
 
-def timed(board: Board, state: JobState, job: str, result: Execution | RunMark) -> JobState:
+def timed(alerts: Alerts, state: JobState, job: str, result: Execution | RunMark) -> JobState:
     """Return the job's state with the duration of an execution that succeeded."""
+    board = alerts.board
     if result.started is None or result.finished is None:
         return state
     pace = with_success(state.pace, result.finished - result.started, board.now)
     if pace is state.pace:
         return state
     if pace is not None and pace.noticed == board.now:
-        board.agenda.add((job,), board.now)
+        alerts.agenda.add((job,), board.now)
     return replace(state, pace=pace)
 
 
-def run_failed(board: Board, state: JobState, job: Job, run: Run, *, killed_by: str | None, cause: str) -> JobState:
+def run_failed(alerts: Alerts, state: JobState, job: Job, run: Run, *, killed_by: str | None, cause: str) -> JobState:
     """Return the job's state after a run that did not succeed everywhere. `killed_by` and `cause` are those of the
     execution that ended last: a person, or "" for a newer run. What a person has ended isn't news."""
     bad = [execution for execution in run.last_attempts() if not execution.success]
@@ -196,10 +202,10 @@ def run_failed(board: Board, state: JobState, job: Job, run: Run, *, killed_by: 
         if killed_by:
             return state
         if all(execution.attempt == 1 for execution in bad):  # otherwise it has failed, and lost its retry
-            return displaced(board, state, job, bad[0], "replaced", "the next run was due before it had finished")
-    away = [one.node for one in bad if one.state in (State.LOST, State.MISSED) and one.node not in board.spools]
+            return displaced(alerts, state, job, bad[0], "replaced", "the next run was due before it had finished")
+    away = [one.node for one in bad if one.state in (State.LOST, State.MISSED) and one.node not in alerts.board.spools]
     return failing(
-        board,
+        alerts,
         state,
         run.job,
         Problem.FAILED,
@@ -212,25 +218,25 @@ def run_failed(board: Board, state: JobState, job: Job, run: Run, *, killed_by: 
     )
 
 
-def outdated(board: Board, job: str, before: JobState, after: JobState) -> JobState:
+def outdated(alerts: Alerts, job: str, before: JobState, after: JobState) -> JobState:
     """Return the job's state `after` the problem of a run that ended later than a newer one. If the newer one
     succeeded, the job works, but people still hear of the problem."""
     works = before.status is JobStatus.SUCCESS and (before.outage is None or before.outage.ended > 0)
-    return recovered(board, after, job) if works else after
+    return recovered(alerts, after, job) if works else after
 
 
-def did_not_run(board: Board, state: JobState, job: Job, result: Execution, detail: str = "") -> JobState:
+def did_not_run(alerts: Alerts, state: JobState, job: Job, result: Execution, detail: str = "") -> JobState:
     """Return the job's state after fires that should have run but did not."""
     lacks_node = result.state is State.MISSED and result.reason == Reason.SUPERSEDED
     lacks_node = lacks_node or result.reason in (Reason.NO_TARGET, Reason.NOT_WANTED)
     return failing(
-        board,
+        alerts,
         state,
         job.name,
         Problem.MISSED,
         result.group,
         since=result.group if result.trigger is Trigger.BACKFILL else result.fire,
-        node=away_node(board, state, job) if lacks_node else "",
+        node=away_node(alerts.board, state, job) if lacks_node else "",
         detail=detail,
         count=result.count,
         by_hand=result.trigger in BY_HAND,
@@ -246,44 +252,45 @@ def away_node(board: Board, state: JobState, job: Job) -> str:
     return absent[0][0] if absent else next(iter(last_node(state, board.candidates)), "")
 
 
-def displaced(board: Board, state: JobState, job: Job, result: Execution, verb: str, why: str) -> JobState:
+def displaced(alerts: Alerts, state: JobState, job: Job, result: Execution, verb: str, why: str) -> JobState:
     """Return the job's state after a run that was skipped or replaced, as its settings allow. That is an outage once it
     keeps happening; for an urgent job, as soon as a failure would be."""
     count = state.overlaps + result.count
-    urgent = result.trigger not in BY_HAND and board.is_urgent(job)
+    urgent = result.trigger not in BY_HAND and alerts.is_urgent(job)
     outage = state.outage if covers(state.outage, Problem.MISSED) else None
     keeps_happening = count >= (job.notify.failures if urgent else MAX_DISPLACED)
     if outage is not None and not keeps_happening and outage.count + result.count < job.notify.failures:
         # It counts as one more failure. A missed run would be told without waiting for the others.
-        state = replace(state, outage=replace(outage, count=outage.count + result.count, noticed=board.now))
-        board.agenda.add((job.name,), board.now)
+        state = replace(state, outage=replace(outage, count=outage.count + result.count, noticed=alerts.board.now))
+        alerts.agenda.add((job.name,), alerts.board.now)
     elif outage is not None or keeps_happening:
         noun = "run" if result.attempt else "fire"
         which = f"{count} {noun}s in a row were" if count > 1 else f"a {noun} was"
-        state = did_not_run(board, state, job, result, f"{which} {verb}: {why}")
+        state = did_not_run(alerts, state, job, result, f"{which} {verb}: {why}")
     return replace(state, overlaps=count)
 
 
-def overlapped(board: Board, state: JobState, job: Job, result: Execution) -> JobState:
+def overlapped(alerts: Alerts, state: JobState, job: Job, result: Execution) -> JobState:
     """Return the job's state after a fire that was skipped because an earlier run is in flight."""
-    return _skipped(board, state, job, result, _running(board, job.name) or result.error)
+    return _skipped(alerts, state, job, result, _running(alerts.board, job.name) or result.error)
 
 
-def paused(board: Board, state: JobState, job: Job, result: Execution) -> JobState:
+def paused(alerts: Alerts, state: JobState, job: Job, result: Execution) -> JobState:
     """Return the job's state after fires that a pause has skipped. Whoever pauses expects that, but may not think of
     urgent jobs, or of those that never fire again."""
+    board = alerts.board
     if board.pause is None or board.pause.restored or job.external:
         return state  # they ran elsewhere
     if job.disabled or board.exclusions.at(job, result.fire) is not None:
         return state  # they would not have run anyway
-    matters = board.is_urgent(job) or _is_last_fire(board, job, result)
-    return _skipped(board, state, job, result, "all scheduling was paused") if matters else state
+    matters = alerts.is_urgent(job) or _is_last_fire(board, job, result)
+    return _skipped(alerts, state, job, result, "all scheduling was paused") if matters else state
 
 
-def _skipped(board: Board, state: JobState, job: Job, result: Execution, why: str) -> JobState:
-    if _is_last_fire(board, job, result):
-        return did_not_run(board, state, job, result, f"its last fire was skipped: {why}")
-    return displaced(board, state, job, result, "skipped", why)
+def _skipped(alerts: Alerts, state: JobState, job: Job, result: Execution, why: str) -> JobState:
+    if _is_last_fire(alerts.board, job, result):
+        return did_not_run(alerts, state, job, result, f"its last fire was skipped: {why}")
+    return displaced(alerts, state, job, result, "skipped", why)
 
 
 def _is_last_fire(board: Board, job: Job, result: Execution) -> bool:
@@ -299,12 +306,6 @@ def _running(board: Board, job: str) -> str:
         if execution.state is State.RUNNING and execution.started:
             return f"a run has been going on for {whole_seconds(board.now - execution.started)} on {execution.node}"
     return ""
-
-
-def started_late(board: Board, state: JobState, job: Job, fire: int, group: int) -> JobState:
-    """Return the job's state after a fire that starts later than the job allows."""
-    late = whole_seconds(board.now - fire)
-    return failing(board, state, job.name, Problem.LATE, group, since=fire, detail=f"it started {late} late")
 
 
 def oddity(job: Job, before: JobState, result: Execution) -> str:

@@ -11,6 +11,7 @@ from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.job import Job, JobState, last_of
 from dkronpy.model.outage import Problem
 from dkronpy.model.units import DAY, SECOND, format_duration, whole_seconds
+from dkronpy.planning.alerts import Alerts
 from dkronpy.planning.board import Board
 from dkronpy.planning.counters import KNOWN
 from dkronpy.planning.outages import away_node, covers, failing, is_silent
@@ -29,11 +30,12 @@ _DUE: Final = frozenset({Trigger.SCHEDULE, Trigger.PARENT})
 _TURN: Final = frozenset({Reason.OVERLAP, Reason.GROUP_FULL})
 
 
-def find_overdue(board: Board, step: Step, now: int) -> None:
+def find_overdue(alerts: Alerts, step: Step, now: int) -> None:
     """Note outages of jobs whose runs are overdue, while the step has room. What doesn't fit is found the next time."""
-    if now < board.overdue_at:
+    board = alerts.board
+    if now < alerts.overdue_at:
         return
-    board.overdue_at = now + INTERVAL
+    alerts.overdue_at = now + INTERVAL
     paused = board.paused
     for run in _open_runs(board):
         for execution in run.executions.values():
@@ -41,12 +43,12 @@ def find_overdue(board: Board, step: Step, now: int) -> None:
             if job is None or is_silent(board, job.name) or (paused and execution.state is not State.RUNNING):
                 continue
             state = board.state(job.name)
-            overdue = _overdue(board, job, state, execution, now)
+            overdue = _overdue(alerts, job, state, execution, now)
             if overdue is None:
                 continue
             node = "" if execution.reported or execution.node in board.spools else execution.node
             if _is_known(board, job.name, overdue[0], node, by_hand=run.by_hand):
-                _block_again(board, step, job, execution)
+                _block_again(alerts, step, job, execution)
                 continue
             if not step.room(1):
                 return
@@ -56,7 +58,7 @@ def find_overdue(board: Board, step: Step, now: int) -> None:
             where = [execution.node] if execution.node else []
             since = run.group if execution.trigger is Trigger.BACKFILL else execution.fire
             state = failing(
-                board,
+                alerts,
                 state,
                 job.name,
                 problem,
@@ -79,15 +81,16 @@ def _is_known(board: Board, name: str, problem: Problem, node: str = "", *, by_h
     return outage.overdue or (job.notify.failures == 1 and name not in board.dependents)
 
 
-def _block_again(board: Board, step: Step, job: Job, execution: Execution) -> None:
+def _block_again(alerts: Alerts, step: Step, job: Job, execution: Execution) -> None:
     """Note that another run has become overdue during the job's outage. That is news for dependents that have run since
     the last one did."""
+    board = alerts.board
     state = board.state(job.name)
     if job.name not in board.dependents or state.outage is None or not step.room(1):
         return
-    if _overdue(board, job, state, execution, state.outage.noticed) is None:
+    if _overdue(alerts, job, state, execution, state.outage.noticed) is None:
         step.set_state(board.states, job.name, replace(state, outage=replace(state.outage, noticed=board.now)))
-        board.agenda.add((job.name,), board.now)
+        alerts.agenda.add((job.name,), board.now)
 
 
 def _open_runs(board: Board) -> Iterator[Run]:
@@ -102,10 +105,10 @@ def _open_runs(board: Board) -> Iterator[Run]:
             yield board.runs[name, group]
 
 
-def _overdue(board: Board, job: Job, state: JobState, execution: Execution, now: int) -> tuple[Problem, str] | None:
+def _overdue(alerts: Alerts, job: Job, state: JobState, execution: Execution, now: int) -> tuple[Problem, str] | None:
     """Return what is wrong with an execution that has not ended, if anything is."""
     if execution.state is State.RUNNING and execution.started is not None:
-        if not _is_too_long(board, job, state, execution.group, execution.started, now):
+        if not _is_too_long(alerts.board, job, state, execution.group, execution.started, now):
             return None
         took = now - execution.started
         usual = f"expected are at most {format_duration(job.expected)}"
@@ -116,7 +119,7 @@ def _overdue(board: Board, job: Job, state: JobState, execution: Execution, now:
     if execution.trigger not in _DUE or execution.attempt > 1 or execution.reason == Reason.NO_REPORT:
         return None  # a fire that waits for a report is missed after its own deadline
     late = now - execution.fire
-    if late <= job.grace or (execution.reason in _TURN and late <= job.grace + QUEUED and not board.is_urgent(job)):
+    if late <= job.grace or (execution.reason in _TURN and late <= job.grace + QUEUED and not alerts.is_urgent(job)):
         return None
     why = f": {execution.error}" if execution.error else ""
     return Problem.LATE, f"it should have started {whole_seconds(late)} ago{why}"

@@ -17,12 +17,9 @@ from dkronpy.planning.dependents import leave_store, start_dependents
 from dkronpy.planning.exclusions import among, early_fires, pack
 from dkronpy.planning.external_runs import apply_reports, check_runs
 from dkronpy.planning.missing_nodes import Blocker, order_expired
-from dkronpy.planning.overdue import find_overdue
 from dkronpy.planning.passing_on import pass_on
 from dkronpy.planning.queued import drop, start_queued
 from dkronpy.planning.results import apply_results, end_execution, remove_stored, replace, withdraw_if_refused
-from dkronpy.planning.rounds.notify import notify
-from dkronpy.planning.standby import absorb_leftovers, keep_to_copies
 from dkronpy.planning.starting import order, start
 from dkronpy.planning.step import MAX_SIZE, Decision, Step
 from dkronpy.planning.triggers import cancel_trigger, count_imported, start_triggers
@@ -37,7 +34,10 @@ SPARE = 4
 
 def plan(board: Board, now: int, most: int) -> Step | None:
     """Plan the next step at `now` (ns), and apply it to the board. It changes at most `most` records. Return None if
-    there is nothing to do."""
+    there is nothing to do.
+
+    The phases share the step's room, and what doesn't fit waits for the next step. So their order is both a priority
+    and a matter of who needs whose results. The comments say where it matters."""
     board.now = now = max(board.now, now)
     head = board.timeline.head()
     due = head is not None and head[0] <= now
@@ -45,34 +45,40 @@ def plan(board: Board, now: int, most: int) -> Step | None:
     step = Step(most // 2, MAX_SIZE // 2) if due else Step(most - SPARE)
     if board.crowded:
         step.max_run = SMALL_RUN
+    # Inputs come first, so that all phases see the same edits and nodes.
     board.take_inputs()
     board.begin_edits(now)
     board.update_candidates()
+    # Runs end before others start: that frees their places, and a run that is over must not count as an overlap.
+    # Dependent jobs become triggers here, which can then start in the same step.
     apply_reports(board, step, now)
     apply_results(board, step, now)
     start_dependents(board, step, now)
     remove_stored(board, step)
     check_runs(board, step, now)
     forget_deleted(board, step, now)
+    # Imported runs, backfills and due fires wait for adoptions, so this saves them a step.
     adopt_edits(board, step, now)
     count_imported(board, step)
     start_triggers(board, step, now)
+    # Kills come before retries and the queue, so that a waiting run is cancelled instead of started and then killed.
     _kill(board, step, now)
     _reset_counters(board, step)
     _start_retries(board, step, now)
     _resend_orders(board, step, now)
+    # Queued runs get free places before backfills and new fires do.
     start_queued(board, step, now)
-    if not board.standby:
-        absorb_leftovers(board, step, now)
+    board.hold.plan(step, now)
+    if not board.hold.active:
         start_backfills(board, step, now)
-    find_overdue(board, step, now)
-    notify(board, step, now)
+    # The observer sees the states that all of this has left, and takes no room from runs.
+    board.observer.plan(step, now)
     board.node_limits.write(step)
     after_crowded, board.crowded = board.crowded, not board.crowded and not step.room(4)
+    # Due fires come last, so they can fill the step without starving the rest. Their share was kept free above.
     step.max_changes, step.max_size = most, MAX_SIZE
     _start_due_fires(board, step, now)
-    if board.standby:
-        keep_to_copies(board, step)
+    board.hold.finish(step)  # it must see every change of a state
     if step.empty:
         return plan(board, now, most) if after_crowded else None
     step.seal()

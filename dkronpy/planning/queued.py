@@ -13,7 +13,6 @@ from dkronpy.planning.board import Board
 from dkronpy.planning.external_runs import no_report
 from dkronpy.planning.fires import ON_TIME
 from dkronpy.planning.missing_nodes import MAX_AWAITING, Blocker, await_node, find_nodes, give_up, waits_until
-from dkronpy.planning.outages import displaced
 from dkronpy.planning.results import count_missed, replace
 from dkronpy.planning.starting import find_blocker, launch
 from dkronpy.planning.step import Step
@@ -164,5 +163,4 @@ def _end(board: Board, step: Step, result: Execution) -> None:
     if result.left_out:
         count_missed(board, step, result)
     elif result.reason == Reason.SUPERSEDED and result.trigger not in BY_HAND and (job := board.job_of(result)):
-        why = "the next run was due before it could start"
-        step.set_state(board.states, job.name, displaced(board, board.state(job.name), job, result, "replaced", why))
+        step.set_state(board.states, job.name, board.observer.superseded(board.state(job.name), job, result))

@@ -13,24 +13,14 @@ from dkronpy.model.explanation import REPLACED
 from dkronpy.model.job import Job, JobState, JobStatus, RetryTarget
 from dkronpy.model.member import Member
 from dkronpy.model.order import Ended, Inventory, Key
-from dkronpy.model.outage import Problem
 from dkronpy.planning.board import STARTED_DELAY, Board
 from dkronpy.planning.clock_correction import TOLERANCE
 from dkronpy.planning.counters import counted
 from dkronpy.planning.dependents import leave_store, remember_dependents
 from dkronpy.planning.missing_nodes import Blocker, lacking
-from dkronpy.planning.outages import (
-    covers,
-    did_not_run,
-    failing,
-    oddity,
-    outdated,
-    recovered,
-    run_failed,
-    timed,
-)
 from dkronpy.planning.passing_on import pass_on
 from dkronpy.planning.run import Run
+from dkronpy.planning.seams import Ending
 from dkronpy.planning.step import Step
 from dkronpy.planning.targeting import able, matching
 
@@ -117,17 +107,17 @@ def end_execution(board: Board, step: Step, result: Execution, now: int, report:
         result = msgspec.structs.replace(result, error="; ".join(filter(None, (result.error, why_none))))
     step.results.append((result, report))
     run.put(result)
-    odd = ""
+    before = board.state(result.job)
     if job is not None and result.state is not State.SKIPPED:
+        state = counted(before, result, board.folded_of(job.name))
         if result.success:
-            odd = oddity(job, board.state(job.name), result)
-        state = counted(board.states.get(job.name, JobState()), result, board.folded_of(job.name))
-        step.set_state(board.states, job.name, timed(board, state, job.name, result) if result.success else state)
+            state = board.observer.succeeded(state, job, result)
+        step.set_state(board.states, job.name, state)
         if again is not None:
             run.put(again)
             heapq.heappush(board.retries, (again.not_before, again.key))
     if run.complete:
-        _end_run(board, step, run, job, killed_by=killed_by, odd=odd, cause="" if report is None else report.cause)
+        _end_run(board, step, run, job, Ending(result, before, killed_by, "" if report is None else report.cause))
     step.put_run(run)
 
 
@@ -153,11 +143,8 @@ def _next_attempt(
     return again, ""
 
 
-def _end_run(
-    board: Board, step: Step, run: Run, job: Job | None, *, killed_by: str | None, odd: str, cause: str
-) -> None:
-    """End a run whose last execution has ended: free its place, and set the job's status. `killed_by` says who ended
-    that execution, `odd` what is unusual about it, and `cause` why it failed."""
+def _end_run(board: Board, step: Step, run: Run, job: Job | None, last: Ending | None) -> None:
+    """End a run whose last execution has ended or was taken back: free its place, and set the job's status."""
     board.end_run(run)
     if job is None:
         return
@@ -167,24 +154,16 @@ def _end_run(
             step.set_state(board.states, job.name, _after_missed(board, job, first))
         return
     state, status = board.state(job.name), run.status()
-    if status is JobStatus.SUCCESS and state.overlaps:
-        state = msgspec.structs.replace(state, overlaps=0)
-    if run.group >= state.status_group:
-        newest = min(run.group, board.now)  # a run that started early must not hide later ones
-        state = msgspec.structs.replace(state, status=status, status_group=newest, check=run.check())
-        if status is not JobStatus.SUCCESS:
-            state = run_failed(board, state, job, run, killed_by=killed_by, cause=cause)
-        elif odd and not covers(state.outage, Problem.LATE):
-            state = failing(board, state, job.name, Problem.UNUSUAL, run.group, since=run.ended, detail=odd)
-        else:
-            state = recovered(board, state, job.name, by_hand=run.by_hand)
-    elif status is not JobStatus.SUCCESS:
-        state = outdated(board, job.name, state, run_failed(board, state, job, run, killed_by=killed_by, cause=""))
-    if status is JobStatus.SUCCESS and job.ephemeral:
+    success, newest = status is JobStatus.SUCCESS, run.group >= state.status_group
+    if newest:
+        group = min(run.group, board.now)  # a run that started early must not hide later ones
+        state = msgspec.structs.replace(state, status=status, status_group=group, check=run.check())
+    state = board.observer.run_ended(state, job, run, last, success=success, newest=newest)
+    if success and job.ephemeral:
         state = msgspec.structs.replace(state, spent=True)
         board.timeline.remove(job.name)
     step.set_state(board.states, job.name, state)
-    remember_dependents(board, run, success=status is JobStatus.SUCCESS)
+    remember_dependents(board, run, success=success)
 
 
 def withdraw_if_refused(board: Board, step: Step, job: Job, execution: Execution, now: int) -> bool:
@@ -205,7 +184,7 @@ def withdraw_if_refused(board: Board, step: Step, job: Job, execution: Execution
         return True
     run.remove(execution.key)
     if run.complete:
-        _end_run(board, step, run, job, killed_by=None, odd="", cause="")
+        _end_run(board, step, run, job, None)
     step.put_run(run)
     if run.may_leave_store:
         leave_store(board, step, run)
@@ -222,13 +201,12 @@ def count_missed(board: Board, step: Step, result: Execution) -> None:
 
 
 def _after_missed(board: Board, job: Job, result: Execution) -> JobState:
-    """Return the job's state with the status and the outage that follow from a missed run."""
-    state = board.state(job.name)
-    newest = max(result.group, result.last)
-    if newest < state.status_group:
-        return outdated(board, job.name, state, did_not_run(board, state, job, result))
-    state = msgspec.structs.replace(state, status=JobStatus.FAILED, status_group=newest)
-    return did_not_run(board, state, job, result)
+    """Return the job's state after a missed run, which is not counted yet."""
+    state, group = board.state(job.name), max(result.group, result.last)
+    newest = group >= state.status_group
+    if newest:
+        state = msgspec.structs.replace(state, status=JobStatus.FAILED, status_group=group)
+    return board.observer.missed(state, job, result, newest=newest)
 
 
 def replace(board: Board, step: Step, execution: Execution) -> None:

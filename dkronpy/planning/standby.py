@@ -6,21 +6,66 @@ cluster that schedules absorbs those."""
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field
+
 from msgspec.structs import replace
 
 from dkronpy.model.job import JobState, JobStatus, Leftovers
 from dkronpy.model.outage import Problem
 from dkronpy.model.standby import with_shared
+from dkronpy.planning.alert_observer import AlertObserver
+from dkronpy.planning.alerts import Alerts
 from dkronpy.planning.board import Board
 from dkronpy.planning.counters import added
 from dkronpy.planning.dependents import MAX_MET, trigger_dependent
 from dkronpy.planning.outages import failing, recovered, timed
+from dkronpy.planning.seams import Hold
 from dkronpy.planning.step import Step
+
+
+@dataclass(slots=True)
+class FromOther:
+    """What the other cluster of a pair has sent, by job. Unlike an inbox, it is passed on to the next board, because a
+    state is only sent when it changes."""
+
+    states: dict[str, JobState] = field(default_factory=dict[str, JobState])
+    """The states of the cluster that schedules."""
+    leftovers: dict[str, Leftovers] = field(default_factory=dict[str, Leftovers])
+    """The leftovers of the standby."""
+
+
+class StandbyHold(Hold):
+    """The hold of a loaded board. It is `active` in the cluster that stands by."""
+
+    def __init__(self, board: Board, from_other: FromOther, *, active: bool) -> None:
+        self.active = active
+        self._board = board
+        self._from_other = from_other
+        self._own_leftovers = [name for name, state in board.states.items() if state.leftovers is not None]
+        """Jobs that have leftovers from when this cluster stood by."""
+
+    def plan(self, step: Step, now: int) -> None:
+        """Absorb leftovers: first those from when this cluster stood by, then the other one's."""
+        if self.active:
+            return
+        board = self._board
+        while self._own_leftovers and step.room(1 + MAX_MET):
+            state = board.state(name := self._own_leftovers.pop())
+            if state.leftovers is not None:
+                step.set_state(board.states, name, replace(state, leftovers=None))
+                _absorb(board, step, name, state.leftovers, now)
+        while self._from_other.leftovers and step.room(1 + MAX_MET):
+            _absorb(board, step, *self._from_other.leftovers.popitem(), now)
+
+    def finish(self, step: Step) -> None:
+        if self.active:
+            _keep_to_copies(self._board, step, self._from_other.states)
+
 
 # ---- The standby.
 
 
-def keep_to_copies(board: Board, step: Step) -> None:
+def _keep_to_copies(board: Board, step: Step, copies: dict[str, JobState]) -> None:
     """End a step of a standby: turn its changes of states into leftovers, and write the copies that have arrived."""
     step.spent.clear()  # the other cluster deletes these jobs when it learns that they have succeeded
     for name, before in step.former_states.items():
@@ -28,7 +73,6 @@ def keep_to_copies(board: Board, step: Step) -> None:
         if after is not None and after.purge <= before.purge:
             leftovers = _leftovers(before, after, board.now)
             step.set_state(board.states, name, replace(with_shared(after, before), leftovers=leftovers))
-    copies = board.from_other.states
     while copies and not board.backlogs and step.room(1):  # the adoption of a deletion would undo a copy
         name, copy = copies.popitem()
         state = with_shared(old := board.state(name), copy)
@@ -63,17 +107,6 @@ def _with_status(state: JobState, source: JobState) -> JobState:
 # ---- The cluster that schedules.
 
 
-def absorb_leftovers(board: Board, step: Step, now: int) -> None:
-    """Absorb leftovers while the step has room: first those from when this cluster stood by, then the other one's."""
-    while board.own_leftovers and step.room(1 + MAX_MET):
-        state = board.state(name := board.own_leftovers.pop())
-        if state.leftovers is not None:
-            step.set_state(board.states, name, replace(state, leftovers=None))
-            _absorb(board, step, name, state.leftovers, now)
-    while board.from_other.leftovers and step.room(1 + MAX_MET):
-        _absorb(board, step, *board.from_other.leftovers.popitem(), now)
-
-
 def _absorb(board: Board, step: Step, name: str, leftovers: Leftovers, now: int) -> None:
     """Add to a job's state what it lacks of its leftovers."""
     job, state = board.jobs.get(name), board.state(name)
@@ -81,9 +114,13 @@ def _absorb(board: Board, step: Step, name: str, leftovers: Leftovers, now: int)
     if job is None or leftovers.since < job.created or (known is not None and leftovers.version <= known.version):
         return
     new, old = leftovers.state, known.state if known is not None and known.since == leftovers.since else JobState()
-    state = _with_outcome(board, name, added(state, new, old), new, old)
-    if new.last_good is not None and new.success_count > old.success_count:
-        state = timed(board, state, name, new.last_good)
+    state, works = added(state, new, old), False
+    if new.status_group > old.status_group and new.status_group >= state.status_group:
+        state, works = _with_status(state, new), new.status is JobStatus.SUCCESS
+    if isinstance(board.observer, AlertObserver):
+        state = _with_outage(board.observer.alerts, name, state, new, old, works=works)
+        if new.last_good is not None and new.success_count > old.success_count:
+            state = timed(board.observer.alerts, state, name, new.last_good)
     if new.spent and job.ephemeral and not state.spent:
         state = replace(state, spent=True)
         board.timeline.remove(name)
@@ -94,19 +131,17 @@ def _absorb(board: Board, step: Step, name: str, leftovers: Leftovers, now: int)
             trigger_dependent(board, step, name, parent, now)
 
 
-def _with_outcome(board: Board, name: str, state: JobState, new: JobState, old: JobState) -> JobState:
-    """Return the job's state with the status and the problem by which its leftovers have changed from `old` to `new`.
-    As for runs of this cluster, the failure of an older run is told, but leaves a job that works as it is."""
-    works = False
-    if new.status_group > old.status_group and new.status_group >= state.status_group:
-        state, works = _with_status(state, new), new.status is JobStatus.SUCCESS
+def _with_outage(alerts: Alerts, name: str, state: JobState, new: JobState, old: JobState, *, works: bool) -> JobState:
+    """Return the job's state with the problem by which its leftovers have changed from `old` to `new`. With `works`,
+    they have brought its newest run, a success. As for runs of this cluster, the failure of an older run is told, but
+    leaves a job that works as it is."""
     if (outage := new.outage) is not None and outage != old.outage:
         if outage.problem is Problem.UNUSUAL or outage.last > state.status_group:
             works = False
         elif outage.problem is Problem.FAILED and outage.last < state.status_group:
             works = works or state.outage is None or state.outage.ended > 0
         state = failing(
-            board,
+            alerts,
             state,
             name,
             outage.problem,
@@ -118,4 +153,4 @@ def _with_outcome(board: Board, name: str, state: JobState, new: JobState, old: 
             cause=outage.cause,
             by_hand=outage.by_hand,
         )
-    return recovered(board, state, name) if works else state
+    return recovered(alerts, state, name) if works else state

@@ -16,7 +16,6 @@ from dkronpy.model.parameter import with_defaults
 from dkronpy.planning.board import Board
 from dkronpy.planning.external_runs import decide_fire, is_reported
 from dkronpy.planning.missing_nodes import MAX_AWAITING, Blocker, await_node, find_nodes, give_up, waits_until
-from dkronpy.planning.outages import overlapped, paused, started_late
 from dkronpy.planning.results import count_missed
 from dkronpy.planning.run import Run
 from dkronpy.planning.step import Decision, Dispatch, Step
@@ -27,7 +26,6 @@ _TOO_LATE = frozenset({Reason.OUTSIDE_WINDOW, Reason.SUPERSEDED, Reason.NOT_WANT
 MAX_TRIGGERED: Final = 100
 """How many triggered runs can wait for a concurrency group, even if the job's `queue_limit` is lower."""
 
-_OVERLAPS = frozenset({Reason.OVERLAP, Reason.QUEUE_FULL})
 _REASONS: Final = {reason.value: reason for reason in Reason}
 
 
@@ -87,7 +85,8 @@ def start(board: Board, step: Step, decision: Decision, now: int) -> None:
     else:
         launch(board, step, job, decided, nodes)
         if now - fire > job.grace and trigger is Trigger.SCHEDULE:
-            step.set_state(board.states, job.name, started_late(board, board.state(job.name), job, fire, group))
+            state = board.observer.started_late(board.state(job.name), job, fire, group)
+            step.set_state(board.states, job.name, state)
 
 
 def _start_beside(board: Board, step: Step, job: Job, decided: Execution, elsewhere: Collection[str]) -> None:
@@ -214,22 +213,10 @@ def _record(board: Board, step: Step, result: Execution) -> None:
     if result.left_out:
         count_missed(board, step, result)
     elif result.trigger not in BY_HAND and (job := board.current(result.job)) is not None:
-        state = before = board.state(job.name)
-        if result.reason == Reason.PAUSED:
-            state = paused(board, state, job, result)
-        elif result.reason in _OVERLAPS and (board.is_urgent(job) or not _awaits_place(board, job, result)):
-            state = overlapped(board, state, job, result)
+        before = board.state(job.name)
+        state = board.observer.skipped(before, job, result)
         if state is not before:
             step.set_state(board.states, job.name, state)
-
-
-def _awaits_place(board: Board, job: Job, skipped: Execution) -> bool:
-    """Whether a fire was skipped because the one run that may wait has no place in a concurrency group yet. The job
-    then runs as often as its group allows, which is no fault."""
-    if job.name not in board.queue.by_job or (skipped.reason == Reason.QUEUE_FULL and job.queue_limit > 1):
-        return False
-    blocker = find_blocker(board, job, new=False)
-    return blocker is not None and blocker.reason is Reason.GROUP_FULL
 
 
 def _add(board: Board, step: Step, executions: list[Execution]) -> None:

@@ -11,9 +11,7 @@ import msgspec
 
 from dkronpy.model.execution import Execution, Obstacle, Origin, Reason, State, Trigger
 from dkronpy.model.external_runs import HostReport
-from dkronpy.model.job import Edit, Job, JobState, Leftovers
-from dkronpy.model.limits import Limits
-from dkronpy.model.notification import Notification
+from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.order import Ended, Inventory, Key, Kill, Order, Rejected, Started
 from dkronpy.model.records import Backfill, Cursor, RunRecord, TriggerRecord
 from dkronpy.planning.run import Run
@@ -70,17 +68,6 @@ class Inbox:
             self.resend[message.key] = None
         else:
             self.ended.append(Ended(message.key, State.FAILED, None, now, error=message.reason))
-
-
-@dataclass(slots=True)
-class FromOther:
-    """What the other cluster of a pair has sent, by job. Unlike an inbox, it is passed on to the next board, because a
-    state is only sent when it changes."""
-
-    states: dict[str, JobState] = field(default_factory=dict[str, JobState])
-    """The states of the cluster that schedules."""
-    leftovers: dict[str, Leftovers] = field(default_factory=dict[str, Leftovers])
-    """The leftovers of the standby."""
 
 
 # ---- The decision on a fire or trigger: whether it may run.
@@ -142,8 +129,8 @@ class Step:
     triggers: dict[tuple[str, int], TriggerRecord | None] = field(default_factory=dict)
     done: set[tuple[str, Any]] = field(default_factory=set[tuple[str, Any]])
     """Records of others that the leader has dealt with: to be deleted, as (kind, id)."""
-    notifications: dict[str, Notification | None] = field(default_factory=dict)
-    node_limits: dict[str, Limits | None] = field(default_factory=dict)
+    records: dict[tuple[str, str], Any] = field(default_factory=dict[tuple[str, str], Any])
+    """The leader's records of any other kind, by (kind, id)."""
     cursor: Cursor | None = None
     orders: list[Dispatch] = field(default_factory=list)
     kills: list[Kill] = field(default_factory=list)
@@ -169,8 +156,7 @@ class Step:
 
     @property
     def changes(self) -> int:
-        own = len(self._runs) + len(self.states) + len(self.triggers) + len(self.notifications)
-        return own + len(self.node_limits) + len(self.done)
+        return len(self._runs) + len(self.states) + len(self.triggers) + len(self.records) + len(self.done)
 
     @property
     def empty(self) -> bool:
@@ -207,16 +193,15 @@ class Step:
         self._count((name, group, ""), len(_encode(trigger)))
         self.triggers[name, group] = trigger
 
-    def put_notification(self, id: str, notification: Notification | None) -> None:
-        """Record the notification as it is now."""
-        if notification is not None:
-            self._count((id,), len(_encode(notification)))
-        self.notifications[id] = notification
+    def put(self, kind: str, id: str, record: object | None) -> None:
+        """Write a record of any other kind, or with None delete it."""
+        if record is not None:
+            self._count((kind, id), len(_encode(record)))
+        self.records[kind, id] = record
 
-    def put_limits(self, node: str, limits: Limits | None) -> None:
-        """Record the node's limits as they are now."""
-        self._count(("limits", node), len(_encode(limits)))
-        self.node_limits[node] = limits
+    def written(self, kind: str) -> dict[str, Any]:
+        """Return the records of one kind that were given to `put`, by id."""
+        return {id: record for (of, id), record in self.records.items() if of == kind}
 
     def seal(self) -> None:
         """Make the records of the runs, after all decisions."""

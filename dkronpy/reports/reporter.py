@@ -17,8 +17,9 @@ import msgspec
 from dkronpy.catalog.output_feed import OutputFeed
 from dkronpy.config import Settings
 from dkronpy.history.contract import History, HistoryError, StoredOutput
+from dkronpy.leader.resources import Term, TermTask
 from dkronpy.model.drill import PROBE
-from dkronpy.model.execution import Execution, State
+from dkronpy.model.execution import Execution, OutputChunk, State
 from dkronpy.model.job import Job
 from dkronpy.model.order import Key, Started
 from dkronpy.planning.board import Board
@@ -40,7 +41,7 @@ HISTORY_RETRY: Final = 1.0
 _Work = Callable[[], Coroutine[None, None, None]]
 
 
-class Reporter:
+class Reporter(TermTask):
     """Reports on the executions of one term of the leader.
 
     Executions whose reports were all delivered or given up go into the board's inbox, and `wake` is called. `count` is
@@ -60,7 +61,6 @@ class Reporter:
         self._feed = feed
         self._settings = settings
         self._processors = Processors(history, settings, self._sender, self._needs_output)
-        self.output_coming = self._processors.output_coming
         self._wake = wake
         self._count = count
         self._receivers = Receivers()
@@ -72,7 +72,15 @@ class Reporter:
         self._open: dict[Key, Execution] = {}
         """Ended executions whose reports are being sent."""
 
+    @classmethod
+    def of(cls, term: Term) -> Reporter:
+        parts = term.resources
+        return cls(term.board, parts.history, parts.catalog.feed, parts.settings, term.wake, parts.metrics.reported)
+
     # ---- from the leader
+
+    async def output_coming(self, chunks: Sequence[OutputChunk]) -> None:
+        await self._processors.output_coming(chunks)
 
     def started(self, message: Started) -> None:
         """Report that a node has started an execution."""
@@ -85,12 +93,10 @@ class Reporter:
             begun = msgspec.structs.replace(execution, state=State.RUNNING, started=message.at)
             self._queue.put_nowait((message.key, partial(self._report_start, begun, job, settings)))
 
-    def add(self, executions: Sequence[Execution]) -> None:
-        """Report on ended executions that the history holds."""
+    def stored(self, executions: Sequence[Execution]) -> Sequence[Execution]:
+        """Report on ended executions that the history holds. Return those that need no report."""
         settings = self._settings()
-        if without := [execution for execution in executions if not self._begin(execution, settings)]:
-            self._board.inbox.stored.extend(without)
-            self._wake()
+        return [execution for execution in executions if not self._begin(execution, settings)]
 
     def _begin(self, execution: Execution, settings: Settings) -> bool:
         """Begin to report on an execution. Return false if there is nothing to report, or if that has been done."""

@@ -15,7 +15,7 @@ from dkronpy.config import Settings
 from dkronpy.election.claims import Deposed
 from dkronpy.model.member import Member
 from dkronpy.model.standby import Bulletin, Inquiry, Pairing, gives_way
-from dkronpy.planning.step import FromOther
+from dkronpy.planning.standby import FromOther
 from dkronpy.standby import rules
 from dkronpy.standby.copier import Copier
 from dkronpy.standby.partner import Partner

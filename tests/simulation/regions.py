@@ -8,6 +8,7 @@ import time
 from collections.abc import AsyncGenerator, Coroutine
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -20,10 +21,12 @@ from dkronpy.catalog.secrets import Sealing
 from dkronpy.catalog.standby import bulletin
 from dkronpy.config import Settings
 from dkronpy.election.claims import claim
+from dkronpy.leader.alert_task import AlertTask
 from dkronpy.leader.clock_correction import ClockCorrection
-from dkronpy.leader.commit import Resources
 from dkronpy.leader.failure_log import FailureLog
 from dkronpy.leader.leader import Leader
+from dkronpy.leader.resources import Resources
+from dkronpy.leader.standby import StandbyHolder
 from dkronpy.leader.term import take_over
 from dkronpy.metrics import Metrics
 from dkronpy.model.execution import State
@@ -33,6 +36,7 @@ from dkronpy.model.order import Ended, ExecutionStatus, Inventory, Key, Orders, 
 from dkronpy.model.standby import Bulletin, Inquiry, Promotion
 from dkronpy.model.units import SECOND
 from dkronpy.planning.oncall.outbox import Delivery
+from dkronpy.reports.reporter import Reporter
 from dkronpy.standby.copier import Copier
 from dkronpy.standby.liaison import Liaison
 from dkronpy.standby.rules import Setback
@@ -132,7 +136,8 @@ class Region:
             assert server.cancelled(), server.result()
 
     async def _serve(self) -> None:
-        settings = Settings() if self.partner is None else Settings(server=True, standby_of=["http://other.example"])
+        other = [] if self.partner is None else ["http://other.example"]
+        settings = Settings(server=True, standby_of=other, notify_after="50s")
         copier = Copier(self.store, self.mirror, time.time_ns, self._sealing)
         liaison = Liaison(settings, self.catalog, copier, lambda: NODES, lambda: True)
         if self.partner is not None:
@@ -151,11 +156,9 @@ class Region:
             now=time.time_ns,
             rng=random.Random(1),
             lost_after=120 * SECOND,
-            send=self._send,
-            notify_after=50 * SECOND,
             holds_lease=lambda: True,
-            find_role=liaison.find_role,
-            from_other=liaison.from_other,
+            tasks=[partial(AlertTask, self._send), Reporter.of],
+            holder=StandbyHolder(self.mirror, liaison.find_role, liaison.from_other),
         )
         async with asyncio.TaskGroup() as group:
             group.create_task(liaison.run())

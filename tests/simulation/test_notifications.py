@@ -208,7 +208,7 @@ def test_people_hear_that_a_job_works_again_after_its_node_is_back_although_anot
     world.trigger("other")
     world.run(10 * MINUTE, tick=5 * SECOND)
     gone = world.cut_off("n2")
-    while "pinned" not in world.board.agenda.pending:
+    while "pinned" not in world.alerts.agenda.pending:
         world.run(5 * SECOND, tick=5 * SECOND)
     world.board.inbox.lost += [(key, "n2 is gone") for key in gone.running]
     gone.running.clear()
@@ -458,7 +458,7 @@ def test_a_deleted_channel_gets_nothing_more() -> None:
     world.duration, world.fail_rate = 0, 1.0
     world.run(5 * MINUTE)
     del world.store.channels["ops"]
-    world.board.set_channel("ops", None)
+    world.alerts.set_channel("ops", None)
     world.broken.clear()
     world.run(HOUR)
     assert world.received == []

@@ -601,7 +601,7 @@ class Dying(OnCall):
             return False
 
     def _commit(self, step: Any) -> None:
-        news = step.notifications or step.done or any(state and state.told for state in step.states.values())
+        news = step.written("notifications") or step.done or any(state and state.told for state in step.states.values())
         self.commits += 2 if news else 0
         if news and self.commits - 2 == self.fatal:
             raise InterruptedError

@@ -31,18 +31,18 @@ class Watched(World):
         self.store.channels[name] = Channel(**(fields if "apprise" in fields else {"mail": MAIL, **fields}))
         self.store.channels_changed[name] = self.now
         if self.board is not None:
-            self.board.set_channel(name, self.store.channels[name])
+            self.alerts.set_channel(name, self.store.channels[name])
 
     def role(self, role: Role) -> None:
         self.store.roles[role.name] = role
         if self.board is not None:
-            self.board.set_role(role.name, role)
+            self.alerts.set_role(role.name, role)
 
     def deliver(self) -> None:
         """Send what is due, as the notifier does. The leader may die between sending and its record."""
         if self.board is None:
             return
-        silenced = self.board.agenda.holds_back
+        silenced = self.alerts.agenda.holds_back
         unsent = {id: one for id, one in self.store.notifications.items() if not (one.ended or silenced(one, self.now))}
         for id, notification in in_order(unsent, self.now):
             if self.board is None:
@@ -53,7 +53,7 @@ class Watched(World):
             if self._chance(0.3):
                 self.crash()
             else:
-                self.board.outbox.deliveries.append(Delivery(id, self.now, error))
+                self.alerts.outbox.deliveries.append(Delivery(id, self.now, error))
                 self.settle()
 
     def run(self, ns: int, tick: int = SECOND) -> None:
@@ -81,20 +81,20 @@ class Watched(World):
     def _set_alarm(self, name: str, alarm: Alarm) -> None:
         assert self.board is not None
         self.store.alarms[name] = alarm
-        self.board.agenda.set_alarm(name, alarm, self.now)
+        self.alerts.agenda.set_alarm(name, alarm, self.now)
 
     def silence(self, **fields: Any) -> str:
         """Add a silence, and return its id."""
         id = f"{self.now}-{len(self.store.silences)}"
         self.store.silences[id] = Silence(since=self.now, **fields)
         if self.board is not None:
-            self.board.agenda.set_silence(id, self.store.silences[id], self.now)
+            self.alerts.agenda.set_silence(id, self.store.silences[id], self.now)
         return id
 
     def unsilence(self, id: str) -> None:
         del self.store.silences[id]
         if self.board is not None:
-            self.board.agenda.set_silence(id, None, self.now)
+            self.alerts.agenda.set_silence(id, None, self.now)
 
     def cut_off(self, name: str) -> SimulatedNode:
         """Take a node away, and return it for `reconnect`."""

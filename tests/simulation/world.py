@@ -27,6 +27,8 @@ from dkronpy.model.notification import Alarm, Notification
 from dkronpy.model.order import Ended, ExecutionStatus, Inventory, Key, Started
 from dkronpy.model.records import Backfill, Cursor, ImportedRuns, Pause, RunRecord, TriggerRecord
 from dkronpy.model.silence import Silence
+from dkronpy.planning.alert_observer import AlertObserver
+from dkronpy.planning.alerts import Alerts
 from dkronpy.planning.board import Board, Snapshot
 from dkronpy.planning.clock_correction import (
     adopted_definitions,
@@ -38,6 +40,7 @@ from dkronpy.planning.clock_correction import (
     with_revision,
 )
 from dkronpy.planning.exclusions import Exclusions
+from dkronpy.planning.oncall.outbox import Outbox
 from dkronpy.planning.plan import plan
 from dkronpy.planning.run import Run
 from dkronpy.planning.step import Step
@@ -244,18 +247,13 @@ class World:
                 calendars=dict(store.calendars),
                 backfills=dict(store.backfills),
                 dependents={key: record.children for key, record in store.runs.items() if record.children},
-                roles=store.roles,
-                channels=store.channels,
-                channels_changed=store.channels_changed,
-                notifications=store.notifications,
-                alarms=store.alarms,
-                silences=store.silences,
                 node_limits=store.node_limits,
             ),
             epoch=self.epoch,
             rng=self.rng,
             now=self.leader_now,
         )
+        self.add_features(board)
         board.members = self.members()
         board.drained = self.drained
         self.board = board
@@ -263,6 +261,14 @@ class World:
             self._archive(execution)
         for node in self.nodes.values():
             self._attach(node)
+
+    def add_features(self, board: Board) -> None:
+        store = self.store
+        outbox = Outbox(store.channels, store.notifications, store.channels_changed)
+        self.alerts = Alerts(
+            board, outbox, roles=store.roles, alarms=store.alarms, silences=store.silences, after=60 * SECOND
+        )
+        board.observer = AlertObserver(self.alerts)
 
     @property
     def leader_now(self) -> int:
@@ -376,8 +382,8 @@ class World:
         _apply(store.runs, step.runs)
         _apply(store.states, step.states)
         _apply(store.triggers, step.triggers)
-        _apply(store.notifications, step.notifications)
-        _apply(store.node_limits, step.node_limits)
+        _apply(store.notifications, step.written("notifications"))
+        _apply(store.node_limits, step.written("limits"))
         for kind, id in step.done:
             if kind in ("kills", "silences"):
                 getattr(store, kind).pop(id, None)

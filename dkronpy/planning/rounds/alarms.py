@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from dkronpy.model.notification import Alarm, Subject
 from dkronpy.model.outage import Occasion, Outage, Problem
 from dkronpy.model.units import DAY, MINUTE
+from dkronpy.planning.alerts import Alerts
 from dkronpy.planning.board import Board
 from dkronpy.planning.oncall.agenda import Round
 from dkronpy.planning.oncall.recipients import cluster_recipients
@@ -24,13 +25,13 @@ _Reported = dict[tuple[str, str, int, int], int]
 """When (ns) the newest notification about an alarm was made, by channel and the alarm's name, `since` and `ended`."""
 
 
-def review_alarms(board: Board, round: Round) -> list[int]:
+def review_alarms(alerts: Alerts, round: Round) -> list[int]:
     """Add to the round the alarms that are new or have ended, or that were told a day ago. Return the times (ns) at
     which to look at them again."""
-    agenda = board.agenda
+    board, agenda = alerts.board, alerts.agenda
     reported: _Reported = {
         (notification.channel, subject.name, subject.outage.since, subject.outage.ended): notification.made
-        for notification in (board.outbox.notifications.values() if agenda.alarms else ())
+        for notification in (alerts.outbox.notifications.values() if agenda.alarms else ())
         for subject in notification.subjects
         if subject.outage.problem is Problem.FAULT
     }
@@ -46,16 +47,16 @@ def review_alarms(board: Board, round: Round) -> list[int]:
             title=alarm.title,
         )
         subject = Subject(name, outage, urgent=name in URGENT)
-        everybody = cluster_recipients(board.outbox.channels, urgent=subject.urgent)
+        everybody = cluster_recipients(alerts.outbox.channels, urgent=subject.urgent)
         channels = [channel for channel in everybody if name != f"channel/{channel}"]
         if alarm.ended:
-            _tell_end(board, round, subject, channels, reported)
+            _tell_end(alerts, round, subject, channels, reported)
             del agenda.alarms[name]
             agenda.finished.append(("alarms", name))
         elif (patience := _patience(board, alarm)) > board.now:
             times.append(patience)
         else:
-            times += _tell_open(board, round, subject, channels, reported)
+            times += _tell_open(alerts, round, subject, channels, reported)
     return times
 
 
@@ -67,9 +68,11 @@ def _patience(board: Board, alarm: Alarm) -> int:
     return alarm.since + REBOOT if alarm.node else 0
 
 
-def _tell_open(board: Board, round: Round, subject: Subject, channels: list[str], reported: _Reported) -> Iterator[int]:
+def _tell_open(
+    alerts: Alerts, round: Round, subject: Subject, channels: list[str], reported: _Reported
+) -> Iterator[int]:
     """Tell the channels that have not heard of the alarm for a day. Yield when to look again."""
-    agenda, now, outage = board.agenda, board.now, subject.outage
+    agenda, now, outage = alerts.agenda, alerts.board.now, subject.outage
     for channel in channels:
         told = reported.get((channel, subject.name, outage.since, 0), 0)
         if (silence := agenda.silence_of(subject, channel, now)) is not None:
@@ -82,16 +85,16 @@ def _tell_open(board: Board, round: Round, subject: Subject, channels: list[str]
             yield now + DAY
 
 
-def _tell_end(board: Board, round: Round, subject: Subject, channels: list[str], reported: _Reported) -> None:
+def _tell_end(alerts: Alerts, round: Round, subject: Subject, channels: list[str], reported: _Reported) -> None:
     """Tell of an alarm's end. A node's return only goes to the channels that heard that it was gone."""
     outage = subject.outage
     for channel in channels:
         heard = (channel, subject.name, outage.since, 0) in reported
         if (channel, subject.name, outage.since, outage.ended) in reported:
             continue  # by the leader before
-        if board.outbox.channel(channel).keeps_incidents:
+        if alerts.outbox.channel(channel).keeps_incidents:
             wanted = True  # its record may be gone, and closing twice does no harm
         else:
-            wanted = (heard or not outage.node) and board.agenda.silence_of(subject, channel, board.now) is None
+            wanted = (heard or not outage.node) and alerts.agenda.silence_of(subject, channel, alerts.board.now) is None
         if wanted:
             round.news.setdefault((channel, ""), []).append(subject)

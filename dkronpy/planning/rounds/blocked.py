@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from dkronpy.model.job import Job, JobState
 from dkronpy.model.outage import SLOW, Event, Outage, Problem, Urgency
 from dkronpy.model.told import Receiver, Told
+from dkronpy.planning.alerts import Alerts
 from dkronpy.planning.board import Board
 from dkronpy.planning.oncall.chains import broken_above, stoppage
 from dkronpy.planning.oncall.recipients import receiver_of, recipients
@@ -35,25 +36,26 @@ def below_broken(board: Board, names: Iterable[str]) -> list[str]:
     return [*found]
 
 
-def with_blockage(board: Board, job: Job, due: int) -> JobState:
+def with_blockage(alerts: Alerts, job: Job, due: int) -> JobState:
     """Return the job's state with an outage if it is blocked. `due` is the id of the round that tells of it."""
+    board = alerts.board
     state = board.state(job.name)
     old = state.outage if covers(state.outage, Problem.MISSED) else None
     if not job.parents or (old is not None and not old.blocked_by and not old.by_hand and is_ripe(job, old, board.now)):
         return state
     blockages = [
         _blockage(name, cause, state, due)
-        for name in sorted(_blockers(board, job))
+        for name in sorted(_blockers(alerts, job))
         if (cause := board.state(name).outage) is not None and cause.noticed >= state.status_group
     ]
     if not blockages:
         return state
     new = max(blockages, key=lambda one: (is_ripe(job, one, board.now), not one.by_hand, one.count))
-    if old is None and is_untold(board, job, state.outage) and not is_ripe(job, new, board.now):
-        board.agenda.add((job.name,), board.now)  # this round tells of the outage before, which would be lost
+    if old is None and is_untold(alerts, job, state.outage) and not is_ripe(job, new, board.now):
+        alerts.agenda.add((job.name,), board.now)  # this round tells of the outage before, which would be lost
         return state
     if old is None:
-        new = following(board, job.name, state.outage, new)
+        new = following(alerts, job.name, state.outage, new)
     else:
         new = replace(new, since=min(old.since, new.since), count=max(old.count, new.count))
         if old.blocked_by and (new.by_hand or not old.by_hand):  # otherwise it is news
@@ -78,16 +80,16 @@ def _blockage(name: str, cause: Outage, state: JobState, due: int) -> Outage:
     )
 
 
-def _blockers(board: Board, job: Job) -> Iterable[str]:
+def _blockers(alerts: Alerts, job: Job) -> Iterable[str]:
     """Return the broken jobs for which the job waits. Unless the job is urgent, a broken one is left out if its
     messages, which name the job, reach all of the job's receivers."""
     urgent = job.notify.level is Urgency.URGENT
-    names = broken_above(job, board.known_job, lambda name: stoppage(board.state(name), slow=urgent))
-    return [name for name in names if urgent or not _receivers(board, job.name) <= _receivers(board, name)]
+    names = broken_above(job, alerts.board.known_job, lambda name: stoppage(alerts.board.state(name), slow=urgent))
+    return [name for name in names if urgent or not _receivers(alerts, job.name) <= _receivers(alerts, name)]
 
 
-def _receivers(board: Board, name: str) -> set[Receiver]:
-    job = board.known_job(name)
+def _receivers(alerts: Alerts, name: str) -> set[Receiver]:
+    job = alerts.board.known_job(name)
     if job is None or Event.FAILURE not in job.notify.on:
         return set()
-    return {receiver_of(job, channel) for channel in recipients(job, board.outbox.channels)}
+    return {receiver_of(job, channel) for channel in recipients(job, alerts.outbox.channels)}

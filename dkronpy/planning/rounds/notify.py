@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from dkronpy.model.job import Job
 from dkronpy.model.silence import Silence
-from dkronpy.planning.board import Board
+from dkronpy.planning.alerts import Alerts
 from dkronpy.planning.oncall.agenda import Round
 from dkronpy.planning.oncall.silences import is_over, next_window, silent_until
 from dkronpy.planning.rounds.alarms import review_alarms
@@ -23,9 +23,9 @@ REVIEWS: Final = 500
 """The most jobs that are looked at in one step, so that fires don't wait."""
 
 
-def notify(board: Board, step: Step, now: int) -> None:
+def notify(alerts: Alerts, step: Step, now: int) -> None:
     """Record deliveries, go on with the round that is due, and write what has changed while the step has room."""
-    agenda, outbox = board.agenda, board.outbox
+    board, agenda, outbox = alerts.board, alerts.agenda, alerts.outbox
     while outbox.deliveries:
         delivery = outbox.deliveries.popleft()
         outbox.record(delivery, now)
@@ -36,25 +36,26 @@ def notify(board: Board, step: Step, now: int) -> None:
     due = agenda.next_round
     if agenda.round is None and board.cursor.notified == agenda.notified and due is not None and due <= now:
         for id in [id for id, silence in agenda.silences.items() if is_over(silence, now)]:
-            _end_silence(board, id)
+            _end_silence(alerts, id)
         begun = agenda.begin_round(board.states, now)
         begun.jobs = [*dict.fromkeys([*below_broken(board, begun.jobs), *begun.jobs])]
         begun.last_words = outbox.last_words()
     if (round := agenda.round) is not None:
-        if board.standby:  # it only tells of its own alarms
+        if board.hold.active:  # the scheduler in charge tells of the jobs
             round.jobs.clear()
         for _ in range(REVIEWS):
             if not round.jobs or not step.room(1):
                 break
-            _review(board, step, round, round.jobs.pop())
+            _review(alerts, step, round, round.jobs.pop())
         if not round.jobs:
-            _make_notifications(board, round)
-    _write(board, step)
+            _make_notifications(alerts, round)
+    _write(alerts, step)
 
 
-def _review(board: Board, step: Step, round: Round, name: str) -> None:
-    agenda, job = board.agenda, board.known_job(name)
-    review = Review(board, round, job or Job(name))
+def _review(alerts: Alerts, step: Step, round: Round, name: str) -> None:
+    board = alerts.board
+    agenda, job = alerts.agenda, board.known_job(name)
+    review = Review(alerts, round, job or Job(name))
     review.run()
     if review.state != board.state(name):
         step.set_state(board.states, name, review.state)
@@ -64,7 +65,7 @@ def _review(board: Board, step: Step, round: Round, name: str) -> None:
     if name in agenda.awaited:
         for id, silence in list(agenda.silences.items()):
             if silence.until_success and silence.job == name and (job is None or _is_done(silence, review)):
-                _end_silence(board, id)
+                _end_silence(alerts, id)
 
 
 def _is_done(silence: Silence, review: Review) -> bool:
@@ -72,30 +73,30 @@ def _is_done(silence: Silence, review: Review) -> bool:
     return not review.in_trouble and (silence.taken or (review.state.last_success or 0) > silence.since)
 
 
-def _end_silence(board: Board, id: str) -> None:
-    board.agenda.set_silence(id, None, board.now)
-    board.agenda.finished.append(("silences", id))
+def _end_silence(alerts: Alerts, id: str) -> None:
+    alerts.agenda.set_silence(id, None, alerts.board.now)
+    alerts.agenda.finished.append(("silences", id))
 
 
-def _make_notifications(board: Board, round: Round) -> None:
-    agenda, now = board.agenda, board.now
-    times = review_alarms(board, round)
+def _make_notifications(alerts: Alerts, round: Round) -> None:
+    agenda, now = alerts.agenda, alerts.board.now
+    times = review_alarms(alerts, round)
     for silence in agenda.silences.values():
         times += filter(None, (silent_until(silence, now) or next_window(silence, now), silence.until))
     agenda.look_again("", min(times, default=None))
     for receiver, subjects in round.news.items():
-        board.outbox.add(receiver, subjects, now)
-    board.outbox.forget_old(now)
+        alerts.outbox.add(receiver, subjects, now)
+    alerts.outbox.forget_old(now)
     agenda.round, agenda.notified = None, round.id
 
 
-def _write(board: Board, step: Step) -> None:
+def _write(alerts: Alerts, step: Step) -> None:
     """Write the notifications. Once they all are, end their round and delete what it has finished."""
-    agenda, outbox = board.agenda, board.outbox
+    board, agenda, outbox = alerts.board, alerts.agenda, alerts.outbox
     while outbox.unwritten and step.room(1):
         id = next(iter(outbox.unwritten))
         del outbox.unwritten[id]
-        step.put_notification(id, outbox.notifications.get(id))
+        step.put("notifications", id, outbox.notifications.get(id))
     if outbox.unwritten or agenda.round is not None:
         return
     if board.cursor.notified != agenda.notified:

@@ -13,7 +13,7 @@ from dkronpy.model.outage import OWNER, Event, Flapping, Occasion, Outage, Probl
 from dkronpy.model.silence import Silence
 from dkronpy.model.told import Heard, Knowledge, Receiver, Told
 from dkronpy.model.units import DAY
-from dkronpy.planning.board import Board
+from dkronpy.planning.alerts import Alerts
 from dkronpy.planning.oncall.agenda import Round
 from dkronpy.planning.oncall.patterns import BRIEF, CLOSE, is_flap, with_outage
 from dkronpy.planning.oncall.recipients import missing, reachable, receiver_of, recipients
@@ -28,13 +28,14 @@ class Review:
     """One look at one job in a round. `state` is then the job's new state, and `again` when (ns) to look at it next.
     What people are told is added to the round."""
 
-    def __init__(self, board: Board, round: Round, job: Job) -> None:
-        self._board, self._agenda, self._outbox, self._now = board, board.agenda, board.outbox, board.now
+    def __init__(self, alerts: Alerts, round: Round, job: Job) -> None:
+        self._board, self._agenda, self._outbox = alerts.board, alerts.agenda, alerts.outbox
+        self._now = alerts.board.now
         self._round = round
         self._job = job
-        self._team = board.team_of(job.name)
-        self._urgent = board.is_urgent(job)
-        self.state = with_blockage(board, job, round.id)
+        self._team = alerts.team_of(job.name)
+        self._urgent = alerts.is_urgent(job)
+        self.state = with_blockage(alerts, job, round.id)
         self.again: int | None = None
         self.watched = False
         """Whether the job's next failure may be news, also for the jobs that wait for it."""

@@ -416,13 +416,13 @@ async def test_the_next_leader_leaves_output_alone_that_is_kept_elsewhere(tmp_pa
     job = msgspec.structs.replace(JOB, owner_email="", processors={"files": {"log_dir": f"{tmp_path}/logs"}})
     async with running(Bench([execution], job, data_dir=tmp_path)) as bench:
         await bench.output(execution, b"hello")
-        bench.reporter.add([execution])
+        bench.add([execution])
         await eventually(lambda: bench.reported)
         (path,) = (tmp_path / "logs").iterdir()
         assert path.read_bytes() == b"hello"
         path.unlink()
         bench.reported.clear()
-        bench.reporter.add([execution])
+        bench.add([execution])
         await eventually(lambda: bench.reported)
         assert not path.exists()
         assert (await bench.history.output(*execution.key)).data == str(path).encode()

@@ -61,6 +61,10 @@ class Bench:
     def reported(self):
         return self.board.inbox.stored
 
+    def add(self, executions):
+        """Hand results to the reporter, as the leader does."""
+        self.reported.extend(self.reporter.stored(executions))
+
     async def output(self, execution, data):
         await self.history.write([], [OutputChunk(*execution.key, 0, data)])
         self.feed.grew(execution.key)
@@ -100,7 +104,7 @@ async def test_everybody_is_told_of_failures_and_successes(web):
         bench = Bench(executions, **settings, **hook(web), cronitor_endpoint=f"{web.url}/p/KEY/")
         async with running(bench):
             await bench.output(executions[0], b"done \xff\n")
-            bench.reporter.add(executions)
+            bench.add(executions)
             await eventually(lambda: len(bench.reported) == 2)
         texts = {str(sent.message["Subject"]): sent.part().splitlines() for sent in mail.mails}
         assert texts == {
@@ -122,7 +126,7 @@ async def test_everybody_is_told_of_failures_and_successes(web):
 async def test_a_job_that_says_who_is_told_gets_no_mail():
     job = msgspec.structs.replace(JOB, notify=Notify(to=("team",)))
     bench = Bench([ended()], job, mail_host="127.0.0.1", mail_port=1)
-    bench.reporter.add([ended()])
+    bench.add([ended()])
     assert list(bench.reported) == [ended()]
 
 
@@ -131,7 +135,7 @@ async def test_only_the_last_attempt_is_reported(web):
     last = ended(attempt=2, node="n3", retry_of="n1")
     bench = Bench([first, other, last], **hook(web, "{{.NodeName}}"))
     async with running(bench):
-        bench.reporter.add([first, other, last])
+        bench.add([first, other, last])
         assert list(bench.reported) == [first]
         await eventually(lambda: len(bench.reported) == 3)
     assert sorted(request.text for request in web.requests) == ["n2", "n3"]
@@ -140,25 +144,25 @@ async def test_only_the_last_attempt_is_reported(web):
 async def test_what_did_not_run_is_not_reported(web):
     missed = Execution("backup", GROUP, state=State.MISSED, finished=GROUP)
     bench = Bench([missed], **hook(web))
-    bench.reporter.add([missed])
+    bench.add([missed])
     assert list(bench.reported) == [missed]
 
 
 async def test_a_recalled_result_is_not_reported_again(web):
     recalled = ended(error=RECALLED)
     bench = Bench([recalled], **hook(web))
-    bench.reporter.add([recalled])
+    bench.add([recalled])
     assert list(bench.reported) == [recalled]
 
 
 async def test_nothing_is_reported_twice(web):
     bench = Bench([ended()], **hook(web))
     async with running(bench):
-        bench.reporter.add([ended()])
-        bench.reporter.add([ended()])  # its node has reported the result again
+        bench.add([ended()])
+        bench.add([ended()])  # its node has reported the result again
         await eventually(lambda: bench.reported)
         bench.board.runs["backup", GROUP].reports_sent = frozenset([ended().key])
-        bench.reporter.add([ended()])
+        bench.add([ended()])
         await eventually(lambda: len(bench.reported) == 2)
     assert len(web.requests) == 1
 
@@ -166,11 +170,11 @@ async def test_nothing_is_reported_twice(web):
 async def test_a_result_after_a_loss_is_reported(web):
     bench = Bench([ended(State.LOST)], **hook(web, "{{.Success}}"))
     async with running(bench):
-        bench.reporter.add([ended(State.LOST)])
+        bench.add([ended(State.LOST)])
         await eventually(lambda: bench.reported)
         bench.board.runs["backup", GROUP].reports_sent = frozenset([ended().key])
         bench.board.runs["backup", GROUP].put(ended())
-        bench.reporter.add([ended()])
+        bench.add([ended()])
         await eventually(lambda: len(bench.reported) == 2)
     assert [request.text for request in web.requests] == ["false", "true"]
 
@@ -179,7 +183,7 @@ async def test_a_failing_receiver_gets_a_few_attempts(web, quick, caplog):
     web.status, web.answer = 500, "no such\nchannel"
     bench = Bench([ended()], **hook(web))
     async with running(bench):
-        bench.reporter.add([ended()])
+        bench.add([ended()])
         await eventually(lambda: bench.reported)
     assert len(web.requests) == 3
     assert bench.counts == {("webhook", "given_up"): 1}
@@ -194,9 +198,9 @@ async def test_a_hanging_receiver_delays_no_other(web, monkeypatch):
         slow.hanging = True
         bench = Bench(executions, **hook(slow), cronitor_endpoint=web.url)
         async with running(bench):
-            bench.reporter.add(executions[:15])
+            bench.add(executions[:15])
             await eventually(lambda: len(web.requests) == 15)
-            bench.reporter.add(executions[15:])
+            bench.add(executions[15:])
             await eventually(lambda: len(web.requests) == 20)
             await eventually(lambda: len(bench.reported) == 5)
             assert bench.counts["webhook", "given_up"] == 5
@@ -213,7 +217,7 @@ async def test_an_unexpected_error_does_not_end_the_leader(web, monkeypatch, cap
     bench = Bench([ended(output_size=1)], **hook(web))
     monkeypatch.setattr(bench.history, "output", broken)
     async with running(bench):
-        bench.reporter.add([ended(output_size=1)])
+        bench.add([ended(output_size=1)])
         await eventually(lambda: bench.reported)
     assert "a report failed" in caplog.messages
 
@@ -222,7 +226,7 @@ async def test_the_report_waits_for_the_whole_output(web):
     execution = ended(output_size=10)
     bench = Bench([execution], **hook(web, "{{.Output}}"))
     async with running(bench):
-        bench.reporter.add([execution])
+        bench.add([execution])
         await bench.output(execution, b"01234")
         await asyncio.sleep(0)
         await bench.output(execution, b"0123456789")
@@ -238,7 +242,7 @@ async def test_a_start_is_reported_before_the_end(web, quick):
         web.status = 503
         bench.reporter.started(Started(running_now.key, GROUP + 1))
         bench.board.runs["backup", GROUP].put(ended())
-        bench.reporter.add([ended()])
+        bench.add([ended()])
         await eventually(lambda: web.requests)
         web.status = 200
         await eventually(lambda: bench.reported)
@@ -250,7 +254,7 @@ async def test_a_reload_applies_to_reports_that_wait(web, quick):
     web.status = 500
     bench = Bench([ended()], **hook(web))
     async with running(bench):
-        bench.reporter.add([ended()])
+        bench.add([ended()])
         await eventually(lambda: web.requests)
         with receiver() as other:
             bench.settings = bench.settings.model_copy(update=hook(other))
@@ -262,7 +266,7 @@ async def test_no_report_is_sent_after_its_settings_are_removed(web, quick):
     web.status = 500
     bench = Bench([ended()], **hook(web))
     async with running(bench):
-        bench.reporter.add([ended()])
+        bench.add([ended()])
         await eventually(lambda: web.requests)
         bench.settings = Settings()
         await eventually(lambda: bench.reported)
@@ -274,13 +278,13 @@ async def test_a_result_whose_details_come_later_is_reported_once(web):
     full, other = ended(State.FAILED, error="no space left"), ended(State.RUNNING, node="n2", finished=None)
     bench = Bench([full.outline, other], **hook(web))
     async with running(bench):
-        bench.reporter.add([full.outline])
-        bench.reporter.add([full])
+        bench.add([full.outline])
+        bench.add([full])
         await eventually(lambda: bench.reported)
         assert [*bench.reported] == [full]
         bench.board.runs["backup", GROUP].put(full)
         plan(bench.board, GROUP + 3, 50)
         bench.board.runs["backup", GROUP].put(full)  # reported again by its node
-        bench.reporter.add([full])
+        bench.add([full])
         assert [*bench.reported] == [full]
     assert len(web.requests) == 1

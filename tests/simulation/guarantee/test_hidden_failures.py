@@ -169,7 +169,7 @@ def test_a_channel_that_has_rejected_a_message_is_told_again_once_it_is_changed(
     world.broken.add("ops")
     play(world, "sync", "x")
     (id,) = world.store.notifications
-    world.board.outbox.deliveries.append(Delivery(id, world.now, "no such address", rejected=True))
+    world.alerts.outbox.deliveries.append(Delivery(id, world.now, "no such address", rejected=True))
     world.broken.clear()
     play(world, "sync", "x")
     assert world.news() == []
@@ -210,7 +210,7 @@ def test_default_channels_that_reject_a_message_do_not_pass_it_back_and_forth():
     play(world, "sync", "x")
     for _ in range(5):
         for id in world.store.notifications:
-            world.board.outbox.deliveries.append(Delivery(id, world.now, "no such address", rejected=True))
+            world.alerts.outbox.deliveries.append(Delivery(id, world.now, "no such address", rejected=True))
         world.run(MINUTE)
     assert [one.channel for one in world.store.notifications.values()] == ["ops", "chat"]
 

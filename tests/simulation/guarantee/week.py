@@ -266,7 +266,7 @@ class Week(Watched):
         if name in self.store.channels and not self.log.channels[name].urgent_jobs:
             channel = self.store.channels.pop(name)
             if self.board is not None:
-                self.board.set_channel(name, None)
+                self.alerts.set_channel(name, None)
             self.log.channels[name].missing.append(self._span(until))
             self._at(until, partial(self.channel, name, **asdict(channel)))
 
@@ -315,7 +315,7 @@ class Week(Watched):
         )
 
     def _unsent(self):
-        silenced = self.board.agenda.holds_back
+        silenced = self.alerts.agenda.holds_back
         return {id: one for id, one in self.store.notifications.items() if not (one.ended or silenced(one, self.now))}
 
     def deliver(self):
@@ -331,7 +331,7 @@ class Week(Watched):
             if self._chance(0.2):
                 self.crash()
             else:
-                self.board.outbox.deliveries.append(Delivery(id, self.now, "it is broken" if fails else ""))
+                self.alerts.outbox.deliveries.append(Delivery(id, self.now, "it is broken" if fails else ""))
                 self.settle()
 
     def _says(self, subject):

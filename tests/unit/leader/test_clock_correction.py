@@ -11,7 +11,7 @@ from dkronpy.catalog.keys import encode
 from dkronpy.election.claims import Deposed
 from dkronpy.history.contract import Query
 from dkronpy.leader.clock_correction import ClockCorrection
-from dkronpy.leader.commit import Resources
+from dkronpy.leader.resources import Resources
 from dkronpy.model.calendar import Calendar, CalendarRecord, CalendarRevision
 from dkronpy.model.execution import Execution, Reason, State
 from dkronpy.model.job import Edit, Job, JobState

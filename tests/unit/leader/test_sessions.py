@@ -22,16 +22,14 @@ from dkronpy.catalog.secrets import Sealing
 from dkronpy.config import Settings
 from dkronpy.election.claims import Deposed, claim
 from dkronpy.leader.clock_correction import ClockCorrection
-from dkronpy.leader.commit import Resources
 from dkronpy.leader.failure_log import FailureLog
 from dkronpy.leader.leader import CHECK, Leader
-from dkronpy.leader.notifier import Send
+from dkronpy.leader.resources import Resources
 from dkronpy.leader.term import take_over
 from dkronpy.metrics import Metrics
 from dkronpy.model.execution import State
 from dkronpy.model.job import Catchup, CatchupPolicy, Job
 from dkronpy.model.member import Member
-from dkronpy.model.notification import Notification
 from dkronpy.model.order import (
     Attach,
     Ended,
@@ -120,12 +118,8 @@ class Bench:
         await requests.trigger("job", lambda _, now: TriggerRecord(now, asked=now))
 
 
-async def nobody(id: str, notification: Notification) -> str:
-    raise AssertionError(f"there is no channel for {id}")
-
-
 @asynccontextmanager
-async def leading(lost_after: float = 120, send: Send = nobody, **more: Any) -> AsyncGenerator[Bench]:
+async def leading(lost_after: float = 120, **more: Any) -> AsyncGenerator[Bench]:
     store, keys, history = SlowStore(MemoryData()), Keys("test", FEATURE_KINDS), MemoryHistory()
     await store.open()
     await history.open()
@@ -148,8 +142,6 @@ async def leading(lost_after: float = 120, send: Send = nobody, **more: Any) -> 
         now=time.time_ns,
         rng=random.Random(1),
         lost_after=int(lost_after * 1e9),
-        send=send,
-        notify_after=0,
         holds_lease=lambda: bench.holds,
         **more,
     )

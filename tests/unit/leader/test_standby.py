@@ -11,9 +11,10 @@ from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.standby_kinds import PAIRING
-from dkronpy.leader.standby import switch
+from dkronpy.leader.standby import StandbyHolder
 from dkronpy.model.records import Epoch
 from dkronpy.model.standby import Pairing
+from dkronpy.planning.standby import FromOther
 from dkronpy.store.contract import Put
 from tests.support.memory_store import MemoryStore
 
@@ -38,7 +39,7 @@ async def test_a_switch_goes_on_if_the_mirror_has_the_conflicting_write_already(
     try:
         async with asyncio.timeout(5):
             resources = SimpleNamespace(mirror=mirror, keys=KEYS, store=SimpleNamespace(commit=commit), now=int)
-            await switch(resources, mirror.epoch)
+            await StandbyHolder(mirror, lambda: asyncio.sleep(0), FromOther()).switch(resources, mirror.epoch)
     finally:
         watching.cancel()
         await store.close()
