@@ -20,8 +20,9 @@ from dkronpy.planning.fires import compiled
 from dkronpy.planning.minutes import bursts
 from dkronpy.planning.whatif import courses
 from dkronpy.planning.whatif.absences import Absence, Fleet
-from dkronpy.planning.whatif.courses import Effect, Example, Work
+from dkronpy.planning.whatif.courses import Effect, Example
 from dkronpy.planning.whatif.prospect import BusyMinute, Prospect, Scenario
+from dkronpy.planning.work import Work
 
 HOUR, DAY = 60 * MINUTE, 1440 * MINUTE
 START = parse_rfc3339("2027-03-22T00:00:00Z")
