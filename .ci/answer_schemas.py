@@ -5,7 +5,7 @@ from __future__ import annotations
 import ast
 import functools
 import inspect
-import pkgutil
+import sys
 import textwrap
 from collections.abc import Iterable, Sequence
 from copy import deepcopy
@@ -16,8 +16,6 @@ from types import NoneType, UnionType
 from typing import Annotated, Any, Literal, Union, get_args, get_origin, get_type_hints, is_typeddict
 
 import msgspec
-
-import dkronpy.api
 
 Schema = dict[str, Any]
 
@@ -57,8 +55,9 @@ def schema_name(shape: type) -> str:
 def declared_shapes() -> dict[str, type]:
     """Return the API's structs whose names end in `Shape`, by the names of their schemas."""
     shapes: dict[str, type] = {}
-    for module in pkgutil.walk_packages(dkronpy.api.__path__, "dkronpy.api."):
-        for name, shape in inspect.getmembers(import_module(module.name), inspect.isclass):
+    import_module("dkronpy.agent.features")  # it loads the routes of dkronpy.api and of dkronpy.features
+    for module in [module for name, module in sys.modules.items() if name.startswith("dkronpy.")]:
+        for name, shape in inspect.getmembers(module, inspect.isclass):
             if name.endswith("Shape") and shapes.setdefault(schema_name(shape), shape) is not shape:
                 raise ValueError(f"two answers are named {name}: rename the one in {shape.__module__}")
     return shapes

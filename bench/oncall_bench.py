@@ -27,7 +27,9 @@ import msgspec
 
 from bench import company
 from bench.company import DAY, MINUTE, NO_NODE, REBOOTING, ROUTINES, START, Fortnight, Planted, is_night
-from dkronpy.agent.watchdog.alarms import AlarmKeeper, cluster_faults, failing_channels
+from dkronpy.agent.watchdog.alarms import AlarmKeeper
+from dkronpy.agent.watchdog.cluster_faults import failing_channels, gone_nodes
+from dkronpy.catalog.mirror import Versioned
 from dkronpy.model.calendar import Blackout
 from dkronpy.model.execution import State
 from dkronpy.model.member import Member, MemberStatus
@@ -37,6 +39,7 @@ from dkronpy.model.units import SECOND, parse_duration, whole_seconds
 from dkronpy.planning.step import Step
 from tests.simulation.test_notifications import Watched  # earlier commits have it only there
 from tests.simulation.world import SimulatedNode
+from tests.support.host import health_checks
 
 MOST, MOST_AT_NIGHT = 40, 5
 DEFAULT, QUIET, ADVISED = SETUPS = ("default", "quiet", "advised")
@@ -70,6 +73,7 @@ class Office(Watched):
             "n1",
             self,
             self,
+            health_checks(),
             in_charge=lambda _: True,
             leading=lambda: True,
             alive=self.nodes.keys,
@@ -84,7 +88,7 @@ class Office(Watched):
                 script.popleft()[1]()
             self._nodes_work()
             self._lose_executions()
-            faults = cluster_faults(self.board.members, (), {}, 0.0, None, self.now)
+            faults = gone_nodes(self.board.members, (), {})
             await keeper.check(
                 faults | failing_channels(self.store.notifications.values(), {}, self.now), self.now / SECOND
             )
@@ -143,9 +147,8 @@ class Office(Watched):
 
     # ---- alarms
 
-    @property
-    def open_alarms(self) -> dict[str, Alarm]:
-        return {name: alarm for name, alarm in self.store.alarms.items() if not alarm.ended}
+    def table(self, _alarms: object) -> dict[str, Versioned[Alarm]]:
+        return {name: Versioned(alarm, 0) for name, alarm in self.store.alarms.items()}
 
     async def begin(self, name: str, alarm: Alarm) -> None:
         self._set_alarm(name, alarm)

@@ -12,31 +12,20 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import AsyncExitStack
 
-from aiohttp import web
+from aiohttp import ClientSession, web
 
 from dkronpy import __version__, logs
 from dkronpy.agent import leaving
 from dkronpy.agent.checkup import Checkup
 from dkronpy.agent.executors import Executors
+from dkronpy.agent.features import FEATURES
 from dkronpy.agent.heritage import check_working_directory, reset_signals
 from dkronpy.agent.limits import limits_of
 from dkronpy.agent.listening import Certificates, listen
 from dkronpy.agent.loop import AgentLoop
 from dkronpy.agent.server import Server
-from dkronpy.agent.startup import (
-    StartError,
-    check_port,
-    join,
-    lock,
-    private_directory,
-    statsd_sinks,
-    tags_of,
-    with_tag,
-    writing,
-)
+from dkronpy.agent.startup import check_port, join, lock, private_directory, statsd_sinks, tags_of, with_tag, writing
 from dkronpy.agent.status import Health, Systemd, log_node
-from dkronpy.agent.watchdog import inquiry, standstill
-from dkronpy.agent.watchdog.watchdog import Watchdog
 from dkronpy.api.app import UPKEEP
 from dkronpy.api.context import Keyring, Services
 from dkronpy.api.monitoring import metrics_app
@@ -52,9 +41,10 @@ from dkronpy.gossip.profile import PROFILES
 from dkronpy.metrics import Metrics, statsd
 from dkronpy.metrics.gauges import DiskGauges
 from dkronpy.model import cluster_zone, store_id
+from dkronpy.model.faults import StartError
 from dkronpy.model.limits import NO_LIMITS, Limits
 from dkronpy.model.member import Member, Peer
-from dkronpy.node import leader_session
+from dkronpy.node import fault_lane, leader_session
 from dkronpy.node.cluster_fence import ClusterFence
 from dkronpy.node.node import Node
 from dkronpy.replication.advice import ClusterView
@@ -104,7 +94,7 @@ def run(loaded: Loaded, *, reload: Callable[[], Loaded], hung_up: Callable[[], b
 
 async def _run(settings: Settings, reload: Callable[[], Loaded], hung_up: Callable[[], bool]) -> int:
     async with AsyncExitStack() as stack:
-        agent = Agent(settings, reload, hung_up)
+        agent = Agent(settings, reload, hung_up, await stack.enter_async_context(open_session()))
         await agent.start(stack)
         return await agent.serve()
 
@@ -112,7 +102,10 @@ async def _run(settings: Settings, reload: Callable[[], Loaded], hung_up: Callab
 class Agent:
     """Starts and stops the parts of one node. The API sees the cluster through it (`Cluster`)."""
 
-    def __init__(self, settings: Settings, reload: Callable[[], Loaded], hung_up: Callable[[], bool]) -> None:
+    def __init__(
+        self, settings: Settings, reload: Callable[[], Loaded], hung_up: Callable[[], bool], session: ClientSession
+    ) -> None:
+        """`session` makes the connections to other nodes."""
         self.settings = settings
         self._reload = reload
         self._hung_up = hung_up
@@ -157,7 +150,7 @@ class Agent:
         self._server: Server | None = None
         self._logging: set[asyncio.Task[None]] = set()
         """Tasks that log the status: the event loop alone does not keep them."""
-        self._watchdog: Watchdog | None = None
+        self._checkup = Checkup(self._node, self._certificates, settings.data_dir)
         if settings.server:
             self._server = Server(
                 lambda: self.settings,
@@ -168,11 +161,12 @@ class Agent:
                 self._metrics,
                 self._gossip,
                 self._announce,
+                Dialer(session, self._certificates.rpc),
+                self._checkup,
+                FEATURES,
             )
-        self._checkup = Checkup(self._node, self._certificates, self._server, settings.data_dir)
+        self._features = [] if self._server is None else self._server.features
         self._health = Health(self._checkup.faults, tuple if self._server is None else self._server.awaited)
-        if self._server is not None:
-            self._watchdog = self._server.watchdog(self._checkup.faults, self._checkup.report, self._gossip.event)
         self._replication = None if self._server is None else self._server.replication
 
     # ---- the cluster, for the API
@@ -217,8 +211,8 @@ class Agent:
 
     def _hear(self, event: str, payload: bytes) -> None:
         """Handle a gossip event."""
-        if event == standstill.EVENT and self._watchdog is not None:
-            self._watchdog.hear(payload)
+        for feature in self._features:
+            feature.hear(event, payload)
 
     async def leave(self) -> None:
         """Leave the cluster for good and stop."""
@@ -231,10 +225,6 @@ class Agent:
 
     def stopping(self) -> bool:
         return self._stop.is_set()
-
-    def _warnings(self) -> list[str]:
-        """Return the faults to expect soon, and those of other nodes."""
-        return [*self._checkup.warnings(), *(() if self._watchdog is None else self._watchdog.warnings)]
 
     # ---- start
 
@@ -256,7 +246,6 @@ class Agent:
                 ports.append((settings.metrics_addr.host, settings.metrics_addr.port, "metrics (metrics-addr)"))
         for host, port, what in ports:
             check_port(host, port, what)
-        dialer = Dialer(await stack.enter_async_context(open_session()), self._certificates.rpc)
         self._limits = await limits_of(settings)
         await self._executors.look_at_start()
         self._node.describe(self._executors.of_packages)
@@ -270,7 +259,7 @@ class Agent:
                 self._fence.load()
             self._announce()
             if self._server is not None:
-                await self._server.open(stack, dialer, self._checkup.faults)
+                await self._server.open(stack)
             try:
                 await self._node.open()
             except (RunnerError, OSError) as error:
@@ -283,7 +272,7 @@ class Agent:
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, self._asked_to_stop)
         loop.add_signal_handler(signal.SIGHUP, self._to_reload.set)
-        loop.add_signal_handler(signal.SIGUSR1, self._look_for_triggers)
+        loop.add_signal_handler(signal.SIGUSR1, self._wake_features)
         loop.add_signal_handler(signal.SIGQUIT, self._log_status)
         if self._hung_up():
             self._to_reload.set()
@@ -300,8 +289,8 @@ class Agent:
                     self._reload_when_asked,
                 ]
                 parts += [*self._certificates.parts(), *self._checkup.parts()]
-                if self._server is not None and self._watchdog is not None:
-                    parts += [*self._server.parts(), self._watchdog.run]
+                if self._server is not None:
+                    parts += self._server.parts()
                 if self._replication is not None:
                     parts.append(self._replication.run)
                 tasks = [needed(group, part(), part.__qualname__) for part in parts]
@@ -340,7 +329,7 @@ class Agent:
 
     async def _serve_cluster(self, server: Server, group: asyncio.TaskGroup, listeners: AsyncExitStack) -> None:
         settings = self.settings
-        services = server.services(self, lambda: self._health.issues, self._warnings)
+        services = server.services(self, lambda: self._health.issues, self._checkup.warnings)
         if not await self._wait_for_store(server, services, group):
             self._supervisor.stopping()
             return
@@ -389,7 +378,7 @@ class Agent:
         app = rpc.build(name)
         app.router.add_get(leader_session.PATH, leader_session.handler(self._node, keys, self._admit_leader))
         app.router.add_get(clocks.PATH, clocks.handler(name, keys))
-        app.router.add_get(inquiry.PATH, inquiry.handler(name, keys, self._checkup.report))
+        app.router.add_get(fault_lane.PATH, fault_lane.handler(name, keys, self._checkup.report))
         app.router.add_get(leaving.PATH, leaving.handler(name, keys, self.leave))
         if self._server is not None:
             for path, handler in self._server.lanes().items():
@@ -449,11 +438,11 @@ class Agent:
         self._stop.set()
         self._gossip.announce_stop()
 
-    def _look_for_triggers(self) -> None:
+    def _wake_features(self) -> None:
         """Handle USR1. On a node that is not a server it does nothing, but without a handler it would end the
         process."""
-        if self._server is not None:
-            self._server.trigger_files.wake()
+        for feature in self._features:
+            feature.wake()
 
     def _log_status(self) -> None:
         """Handle QUIT."""
@@ -490,8 +479,8 @@ class Agent:
             self._node.detach(self._node.session)  # the leader learns them when the next session begins
         self._announce()
         self._executors.look_again()
-        if self._server is not None and self._server.job_directory is not None:
-            self._server.job_directory.reload()
+        for feature in self._features:
+            feature.reload()
         log.info("configuration read again; changed: %s", ", ".join(sorted(reloadable)) or "nothing")
 
     # ---- housekeeping

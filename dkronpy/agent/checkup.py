@@ -2,28 +2,93 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Iterable
 from pathlib import Path
 from typing import Any
 
 from dkronpy.agent.listening import Certificates
-from dkronpy.agent.server import Server
-from dkronpy.agent.status import Disk, Faults
+from dkronpy.agent.status import Disk
 from dkronpy.agent.zones import HostZone
+from dkronpy.model.faults import Faults, HealthCheck, NodeCheck
 from dkronpy.node.node import Node
 
 
 class Checkup:
-    """Asks the parts of a node for their faults. Their kinds are those of `watchdog/node_faults.py`."""
+    """Asks the parts of a node for their faults."""
 
-    def __init__(self, node: Node, certificates: Certificates, server: Server | None, data_dir: Path) -> None:
+    def __init__(self, node: Node, certificates: Certificates, data_dir: Path) -> None:
         self._node = node
         self._certificates = certificates
-        self._server = server
+        self._server_faults: Callable[[], Faults] = dict
+        self._server_warnings: Callable[[], list[str]] = list
         self._disk = Disk(data_dir.absolute())
         self._zone = HostZone()
         self.invalid_settings: list[str] = []
         """Why the configuration was not applied at the last HUP."""
+        self.checks: dict[str, HealthCheck] = {check.name: check for check in self._own_checks()}
+
+    def _own_checks(self) -> list[NodeCheck]:
+        node, certificates = self._node, self._certificates
+        return [
+            NodeCheck(
+                name="certificates",
+                probe=lambda: [*certificates.faults(), *certificates.expiring()],
+                one="{node} has a problem with its certificates",
+                several="Several nodes have a problem with their certificates",
+                repaired="The certificates of {of} are in order again",
+            ),
+            NodeCheck(
+                name="configuration",
+                probe=lambda: self.invalid_settings,
+                one="The new configuration of {node} is invalid",
+                several="The new configuration of several nodes is invalid",
+                advice="The old one stays in use, but the agent would not start again. Correct it, and send HUP",
+                repaired="The configuration of {of} is valid again",
+            ),
+            NodeCheck(
+                name="disk",
+                probe=lambda: self._disk.faults,
+                one="The disk of {node} is nearly full",
+                several="The disks of several nodes are nearly full",
+                advice="Without space, no job starts there. Free some space; on a server, you can keep less "
+                "history (retention-…)",
+                repaired="The disk of {of} has room again",
+            ),
+            NodeCheck(
+                name="host-zone",
+                probe=lambda: self._zone.faults,
+                one="The time zone of {node} has changed",
+                several="The time zone of several nodes has changed",
+                repaired="The agent and the host of {of} have the same time zone again",
+            ),
+            NodeCheck(
+                name="runner",
+                probe=lambda: [] if node.fault is None else [node.fault],
+                one="The node {node} can't start jobs",
+                several="Several nodes can't start jobs",
+                advice="Check the machine's memory, its limit of processes, and the data directory",
+                repaired="{of} can start jobs again",
+                causes=("disk",),
+            ),
+            NodeCheck(
+                name="runner-died",
+                probe=lambda: node.deaths.faults() or node.deaths.warnings(),
+                one="The runner of {node} has died",
+                several="The runners of several nodes have died",
+                advice="Its runs may be lost. Read spool/runner.log in the node's data directory, and check the "
+                "machine's memory",
+                repaired="The runner of {of} has not died again",
+                causes=("runner",),
+            ),
+        ]
+
+    def add_server(
+        self, faults: Callable[[], Faults], warnings: Callable[[], list[str]], checks: Iterable[HealthCheck]
+    ) -> None:
+        """Add what only a server has."""
+        self._server_faults = faults
+        self._server_warnings = warnings
+        self.checks.update((check.name, check) for check in checks)
 
     def parts(self) -> list[Callable[[], Coroutine[Any, Any, None]]]:
         """Return what must run as long as the node."""
@@ -35,24 +100,13 @@ class Checkup:
             "runner": [] if self._node.fault is None else [self._node.fault],
             "runner-died": self._node.deaths.faults(),
             "certificates": self._certificates.faults(),
-            **({} if self._server is None else self._server.faults()),
-        }
-
-    def risks(self) -> Faults:
-        """Return the faults that deserve an alarm, although this node may still work."""
-        return {
-            "certificates": self._certificates.expiring(),
-            "configuration": self.invalid_settings,
-            "disk": self._disk.faults,
-            "host-zone": self._zone.faults,
-            "runner-died": [] if self._node.deaths.faults() else self._node.deaths.warnings(),
-            **({} if self._server is None else self._server.risks()),
+            **self._server_faults(),
         }
 
     def report(self) -> Faults:
-        """Return what the watchdogs hear of this node."""
-        faults, risks = self.faults(), self.risks()
-        return {kind: [*faults.get(kind, ()), *risks.get(kind, ())] for kind in faults.keys() | risks}
+        """Return what the servers hear of this node: also the faults that deserve an alarm although it still works."""
+        probed = {name: check.probe() for name, check in self.checks.items() if isinstance(check, NodeCheck)}
+        return {**self.faults(), **probed}
 
     def warnings(self) -> list[str]:
         """Return the faults to expect soon, in words that anybody may read."""
@@ -64,4 +118,4 @@ class Checkup:
         ]
         if self.invalid_settings:
             warnings.append("the new configuration is invalid, the old one stays in use: the log says why")
-        return warnings if self._server is None else [*warnings, *self._server.warnings()]
+        return [*warnings, *self._server_warnings()]

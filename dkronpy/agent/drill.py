@@ -17,13 +17,14 @@ from typing import Final
 from aiohttp import web
 
 from dkronpy.agent import saboteur
-from dkronpy.agent.status import Faults
 from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.writing import JobError
 from dkronpy.config import Settings
-from dkronpy.model.drill import LEDGER, PROBE, PROBE_CONFIG, SETTLING, Condition, DrillFault, Strike, strike_of
+from dkronpy.model.drill import LEDGER, PROBE_CONFIG, SETTLING, Condition, DrillFault, Strike, strike_of
+from dkronpy.model.faults import Faults
 from dkronpy.model.limits import Limits
 from dkronpy.model.member import Member
+from dkronpy.model.names import PROBE
 from dkronpy.model.order import Order
 from dkronpy.model.times import parse_rfc3339
 from dkronpy.model.units import SECOND

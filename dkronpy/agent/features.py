@@ -1,15 +1,30 @@
-"""The features of a server."""
+"""The list of features. No other part of a server names one."""
 
 from __future__ import annotations
 
 from typing import Final
 
-from dkronpy.catalog import alert_kinds, dashboard_kinds, dsari_kinds, migration_kinds, standby_kinds
+from dkronpy.features.alerts.feature import AlertsFeature
+from dkronpy.features.dashboard.feature import DashboardFeature
+from dkronpy.features.drill.feature import DrillFeature
+from dkronpy.features.dsari.feature import DsariFeature
+from dkronpy.features.feature import Feature
+from dkronpy.features.migration.feature import MigrationFeature
+from dkronpy.features.reports.feature import ReportsFeature
+from dkronpy.features.standby.feature import StandbyFeature
+from dkronpy.features.whatif.feature import WhatIfFeature
 
-FEATURE_KINDS: Final = (
-    *alert_kinds.KINDS,
-    *dsari_kinds.KINDS,
-    *standby_kinds.KINDS,
-    *migration_kinds.KINDS,
-    *dashboard_kinds.KINDS,
-)
+FEATURES: Final[list[type[Feature]]] = [
+    AlertsFeature,
+    ReportsFeature,
+    DsariFeature,
+    StandbyFeature,
+    WhatIfFeature,
+    MigrationFeature,
+    DrillFeature,
+    DashboardFeature,
+]
+"""Each may use those before it. Replay is not among them, because it runs in `dkron replay` and not in a server."""
+
+FEATURE_KINDS: Final = tuple(kind for feature in FEATURES for kind in feature.kinds)
+"""For programs that open the store without a server, such as `dkron backup`."""

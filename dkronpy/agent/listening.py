@@ -10,11 +10,11 @@ from typing import Any, Final
 from aiohttp import web
 from aiohttp.http_exceptions import HttpProcessingError
 
-from dkronpy.agent.startup import StartError
 from dkronpy.api.auth import HttpsFiles
 from dkronpy.api.auth import Tls as ApiTls
 from dkronpy.config import Settings
 from dkronpy.metrics.gauges import CertificateGauge
+from dkronpy.model.faults import StartError
 from dkronpy.net.hosts import join_host_port
 from dkronpy.net.requests import LONGEST_HEADER
 from dkronpy.net.sockets import EVERYWHERE, bound

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Sequence
 from typing import Final
 
 import msgspec
 from aiohttp import web
 
+from dkronpy.catalog.comparisons import Comparisons
 from dkronpy.catalog.migration_kinds import MOVES
-from dkronpy.catalog.mirror import Mirror
+from dkronpy.features.feature import Host
 from dkronpy.leader.resources import Term, TermTask
 from dkronpy.model.member import Member
 from dkronpy.moving.asking import Asker
 from dkronpy.moving.observer import CHANGING, LOOKING, Observer
 from dkronpy.moving.switcher import Switcher
-from dkronpy.rpc.channel import MAX_FRAME, ChannelError, Keys, answer, one_by_one
-from dkronpy.rpc.dialer import Dialer, answered_within
+from dkronpy.rpc.channel import MAX_FRAME, ChannelError, answer, one_by_one
+from dkronpy.rpc.dialer import answered_within
 from dkronpy.rpc.tls import Handler, websocket_handler
 from dkronpy.tasks import needed
 
@@ -39,33 +39,23 @@ class Refreshed(msgspec.Struct, frozen=True):
 
 
 class Mover:
-    """`name` is this server. `leader` returns the name of the leader, if one is known."""
+    """Watches the old schedulers and switches jobs while this server leads. Otherwise it asks the leader to look."""
 
-    def __init__(
-        self,
-        name: str,
-        mirror: Mirror,
-        dialer: Dialer,
-        keys: Keys,
-        members: Callable[[], Sequence[Member]],
-        leader: Callable[[], str | None],
-    ) -> None:
-        self._name = name
-        self._mirror = mirror
-        self._dialer = dialer
-        self._keys = keys
-        self._members = members
-        self._leader = leader
+    def __init__(self, host: Host, comparisons: Comparisons) -> None:
+        self._host = host
+        self._name = host.settings().node_name
+        self._mirror = host.mirror
+        self._comparisons = comparisons
         self._observer: Observer | None = None
 
     # ---- the leader's tasks
 
     async def lead(self, term: Term) -> None:
         """Do the leader's tasks until cancelled. A standby has none."""
-        if term.resources.holder.reason:
+        if self._host.held():
             await asyncio.Event().wait()  # a new role brings a new leader
         resources, ask = term.resources, Asker(term.questions, term.epoch.node).ask
-        self._observer = Observer(self._mirror, resources.catalog.comparisons, ask, resources.members, resources.now)
+        self._observer = Observer(self._mirror, self._comparisons, ask, resources.members, resources.now)
         tasks = [self._observer.run, Switcher(resources.catalog, ask, resources.members).run]
         try:
             async with asyncio.TaskGroup() as group:
@@ -79,12 +69,12 @@ class Mover:
     async def refresh(self) -> str:
         """Have the leader look now, and wait until this server knows the results. Return why they are not complete; ""
         if they are."""
-        if self._mirror.dormant:
+        if self._host.held():
             return "this cluster stands by, and asks no old scheduler"
         if not self._mirror.table(MOVES):
             return ""
-        name = self._leader()
-        leader = next((member for member in self._members() if member.name == name), None)
+        name = self._host.leader()
+        leader = next((member for member in self._host.nodes() if member.name == name), None)
         if leader is None:
             return "no server leads"
         try:
@@ -98,14 +88,14 @@ class Mover:
     async def _ask(self, leader: Member) -> Refreshed:
         if leader.name == self._name:
             return await self._look(self._mirror.revision)
-        return await self._dialer.ask(
+        return await self._host.dialer.ask(
             leader.name,
             leader.tags["rpc_addr"],
             PATH,
             self._mirror.revision,
             kind=KIND,
             node=self._name,
-            keys=self._keys,
+            keys=self._host.rpc_keys,
             reply=Refreshed,
             longest=MAX_FRAME,
         )
@@ -121,7 +111,7 @@ class Mover:
 
         async def serve(socket: web.WebSocketResponse) -> None:
             try:
-                channel = await answer(socket, KIND, self._name, self._keys, int)
+                channel = await answer(socket, KIND, self._name, self._host.rpc_keys, int)
                 async with asyncio.timeout(WITHIN + 1), one_by_one(channel) as requests:
                     async for revision in requests:
                         channel.send(await self._look(revision))

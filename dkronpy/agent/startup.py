@@ -21,6 +21,7 @@ from dkronpy.discovery.search import ProviderSearch, announce
 from dkronpy.gossip.profile import pauses
 from dkronpy.gossip.serf.members import TagsError, encode_tags
 from dkronpy.metrics.statsd import Statsd
+from dkronpy.model.faults import StartError
 from dkronpy.model.member import EXECUTORS, Member
 from dkronpy.model.units import SECOND
 from dkronpy.net.hosts import join_host_port
@@ -35,10 +36,6 @@ ROOM: Final = 4 << 20
 """Bytes that are enough for all files of a new node."""
 FILES: Final = 32
 """Inodes that are enough for them."""
-
-
-class StartError(Exception):
-    """The node can't start. The message says how to fix it."""
 
 
 @contextmanager

@@ -7,14 +7,15 @@ import logging
 import os
 import socket
 from collections import Counter
-from collections.abc import Callable, Collection, Mapping, MutableMapping, Sequence
+from collections.abc import Callable, Collection, MutableMapping, Sequence
 from pathlib import Path
-from typing import Final, TypeAlias, TypeVar
+from typing import Final, TypeVar
 
 from dkronpy.api.job_json import JobJson
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.model.execution import Execution, State, Trigger, execution_id
 from dkronpy.model.explanation import why
+from dkronpy.model.faults import Faults
 from dkronpy.model.order import ExecutionStatus
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND, show_span
@@ -29,9 +30,6 @@ PATIENCE: Final = 10.0
 """Seconds that a fault must last before the node counts as unhealthy. A change of leader takes less."""
 INTERVAL: Final = 1.0
 """Seconds between two checks."""
-
-Faults: TypeAlias = Mapping[str, Sequence[str]]
-"""Messages about current faults, by part of the node."""
 
 
 class Health:

@@ -9,10 +9,10 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
-from dkronpy.agent.startup import StartError
 from dkronpy.config import Backend, Settings
 from dkronpy.history.contract import History, HistoryError, OutputLimit, everything
 from dkronpy.history.options import HistoryOptions
+from dkronpy.model.faults import StartError
 from dkronpy.replication.files import DataDirectory, Membership, ReplicationError, Stage
 from dkronpy.runner.spool import replace_file
 from dkronpy.store.contract import Store, StoreAccess, StoreError, StoreOptions

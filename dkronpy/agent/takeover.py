@@ -11,17 +11,17 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.agent.startup import StartError
 from dkronpy.api.restore import JobBackup
 from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.migration_kinds import TAKEOVER
-from dkronpy.catalog.writing import JobError, first_names
+from dkronpy.catalog.writing import JobError, Writer, first_names
 from dkronpy.config import Settings, TakeOver
 from dkronpy.history.contract import History, HistoryError
 from dkronpy.importing.dkron_data.directory import DkronData, is_data_dir, read_data_dir
 from dkronpy.importing.dump import DumpError
 from dkronpy.importing.mapped import Mapped
 from dkronpy.importing.mapping import mapped
+from dkronpy.model.faults import StartError
 from dkronpy.model.fields import SpecError
 from dkronpy.model.member import Member
 from dkronpy.model.requests import parse_execution
@@ -45,23 +45,28 @@ PACKAGE_DATA: Final = Path("/dkron.data")
 DKRON_1_FILE: Final = "dkron.db"
 
 
-class Successor:
-    """One server's part in the takeover. `members` returns all that gossip knows."""
+class Successor(Writer):
+    """One server's part in the takeover. `members` returns all that gossip knows. `waiting` is set once this
+    server has to wait for others."""
 
     def __init__(
-        self, settings: Settings, catalog: Catalog, history: History, members: Callable[[], Sequence[Member]]
+        self,
+        settings: Settings,
+        catalog: Catalog,
+        history: History,
+        members: Callable[[], Sequence[Member]],
+        waiting: asyncio.Event,
     ) -> None:
+        super().__init__(catalog.store, catalog.mirror, catalog.now)
         self._settings = settings
         self._name = settings.node_name
         self._raft = settings.data_dir.absolute() / "raft"
         self._catalog = catalog
-        self._mirror = catalog.mirror
         self._history = history
         self._members = members
         self._wanted = settings.take_over is not TakeOver.NEVER
         self._has_data = self._wanted and is_data_dir(settings.data_dir)
-        self.waiting = asyncio.Event()
-        """Set once this server has to wait for others."""
+        self._waiting = waiting
         self._newer = ""
         """A warning if Dkron has used the directory since the takeover."""
 
@@ -76,6 +81,10 @@ class Successor:
     def _state(self) -> Takeover:
         stored = self._mirror.get(TAKEOVER, None)
         return Takeover() if stored is None else stored.value
+
+    async def _change(self, change: Callable[[Takeover], Takeover]) -> None:
+        """Record a step in the takeover of Dkron's data."""
+        await self._update(TAKEOVER, None, lambda old: change(old or Takeover()))
 
     def hindrance(self) -> str | None:
         """Return why no job may fire yet. A server without data only waits for servers that are alive."""
@@ -98,7 +107,7 @@ class Successor:
                 if data is not None:
                     await self._offer(data)
                 elif self._name in self._state.logs and not self._state.ended:
-                    await self._catalog.controls.change_takeover(lambda state: state.without(self._name))
+                    await self._change(lambda state: state.without(self._name))
                 break
             except (StoreError, HistoryError) as error:
                 log.warning("can't take over Dkron's jobs; trying again: %s", error)
@@ -128,13 +137,13 @@ class Successor:
 
         while not (state := self._state).ended:
             if offering(state) != state:
-                await self._catalog.controls.change_takeover(offering)
+                await self._change(offering)
             elif state.taker == self._name:
                 await self._take(data, catch_up=state.newest == self._name and not state.awaited)
             else:
                 if said != (said := state.progress()):
                     log.info("%s", said)
-                self.waiting.set()
+                self._waiting.set()
                 await asyncio.sleep(LOOK)
 
     # ---- the import
@@ -154,9 +163,7 @@ class Successor:
         refused += [(name, str(error)) for name, error in backup.refused]
         _log_changes(taken, refused)
         left_out = tuple(name for name, _ in refused[:MOST_LEFT_OUT])
-        await self._catalog.controls.change_takeover(
-            lambda state: replace(state, ended=self._catalog.now(), left_out=left_out)
-        )
+        await self._change(lambda state: replace(state, ended=self._catalog.now(), left_out=left_out))
         log.info(
             "took over %d of Dkron's %d jobs and %d executions from %s; its files are unchanged",
             *(len(taken), len(jobs), executions, self._raft),

@@ -18,8 +18,8 @@ from dkronpy.model.access import EVERYTHING, Access, Need, Refusal, env_refusals
 from dkronpy.model.credentials import Via
 from dkronpy.model.fields import SpecError
 from dkronpy.model.job import Edit, Job
-from dkronpy.model.notification import Outage
-from dkronpy.model.silence import is_named
+from dkronpy.model.names import is_named
+from dkronpy.model.outage import Outage
 
 # ---- What a request may do: the caller's roles, and what each route needs.
 #

@@ -9,6 +9,7 @@ from dkronpy.api.explain_troubles import Troubles
 from dkronpy.api.job_json import NEVER, ExtraFields
 from dkronpy.api.shapes import ToldShape
 from dkronpy.api.silences import SilenceCache
+from dkronpy.catalog.alarms import open_alarms
 from dkronpy.catalog.alert_kinds import CHANNELS, SILENCES
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.config import Settings
@@ -46,7 +47,7 @@ class AlertHooks(Hooks):
         return lender(self._channels, settings) != ""
 
     def alarms(self) -> Iterable[str]:
-        return self._mirror.open_alarms
+        return open_alarms(self._mirror)
 
     async def told(self, context: Context, question: Question) -> ToldShape | None:
         troubles = Troubles(context, question.visibility, question.job)

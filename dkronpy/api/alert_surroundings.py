@@ -14,8 +14,9 @@ from dkronpy.api.surroundings import Surroundings
 from dkronpy.catalog.alert_kinds import CHANNELS
 from dkronpy.catalog.job_names import state_of
 from dkronpy.model.channel import Channel
-from dkronpy.model.notification import OWNER
-from dkronpy.model.silence import Silence, is_named
+from dkronpy.model.names import is_named
+from dkronpy.model.outage import OWNER
+from dkronpy.model.silence import Silence
 
 _NAME: Final = re.compile(r"\w(?:[\w.-]*\w)?")
 

@@ -26,7 +26,8 @@ from dkronpy.model.access import Need
 from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.channel import Channel, ChannelRecord, Rule
 from dkronpy.model.channel_secrets import without_secrets
-from dkronpy.model.notification import OWNER, Notification, Outage, Problem, Subject
+from dkronpy.model.notification import Notification, Subject
+from dkronpy.model.outage import OWNER, Outage, Problem
 from dkronpy.model.processors import NOTIFIERS
 from dkronpy.notify.facts import Facts, JobFacts
 from dkronpy.notify.http import NotSent

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
@@ -24,12 +24,9 @@ from dkronpy.history.contract import History
 from dkronpy.metrics import Metrics
 from dkronpy.model.access import Need
 from dkronpy.model.calendar import Calendar
-from dkronpy.model.drill import Condition, Strike
 from dkronpy.model.job import Edit, Job
 from dkronpy.model.member import Member, Peer
-from dkronpy.model.pasted import PastedCrontab, PastedLines
-from dkronpy.model.records import Pause, SourceReport
-from dkronpy.notify.messenger import Messenger
+from dkronpy.model.records import Pause
 from dkronpy.planning.exclusions import Exclusions
 from dkronpy.replication.advice import ClusterView
 from dkronpy.replication.files import Membership
@@ -108,7 +105,6 @@ class Services:
     settings: Callable[[], Settings]
     mirror: Mirror
     catalog: Catalog
-    messenger: Messenger
     history: History
     cluster: Cluster
     metrics: Metrics
@@ -116,13 +112,6 @@ class Services:
     faults: Callable[[], Sequence[str]]
     warnings: Callable[[], Sequence[str]]
     stale_since: Callable[[], int | None]
-    sources: Callable[[], Sequence[SourceReport]]
-    ask_server: Callable[[Member, Strike | None], Awaitable[Condition]]
-    """Returns a server's condition for a drill, and gives it the strike, if any. Raises ConnectionError."""
-    refresh_comparisons: Callable[[], Awaitable[str]]
-    """Has the leader ask the old schedulers now. Returns why the comparisons may not be current, or ""."""
-    read_crontab: Callable[[PastedCrontab, Sequence[Job]], PastedLines]
-    """Converts a crontab, given the existing jobs. Raises SpecError."""
 
 
 # ---- What features add to the core's routes.

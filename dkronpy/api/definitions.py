@@ -23,8 +23,8 @@ from dkronpy.model.hidden_options import NOTHING_HIDDEN, stand_ins, with_hidden
 from dkronpy.model.job import Job, parse_job
 from dkronpy.model.later_options import in_words, later_option
 from dkronpy.model.member import Member, selects_none, split_count
-from dkronpy.model.notification import OWNER
 from dkronpy.model.options import OptionType, boolean, option_types
+from dkronpy.model.outage import OWNER
 from dkronpy.model.plain_secrets import plain_secrets
 from dkronpy.model.processors import PROCESSORS, check
 from dkronpy.model.references import no_channel

@@ -22,10 +22,11 @@ from dkronpy.history.contract import Query
 from dkronpy.history.store.history import KEPT
 from dkronpy.model.access import Need
 from dkronpy.model.activity import Action, ObjectKind
-from dkronpy.model.drill import AFTER, PROBE, SETTLING, Condition, DrillFault, Strike, probe_for, strike_of
+from dkronpy.model.drill import AFTER, SETTLING, Condition, DrillFault, Strike, probe_for, strike_of
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.job import Job
 from dkronpy.model.member import Member
+from dkronpy.model.names import PROBE
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND, format_duration, parse_with_unit
 from dkronpy.planning.fires import next_fire, readable_schedule

@@ -14,7 +14,8 @@ from dkronpy.model.channel import Channel, ChannelRecord
 from dkronpy.model.execution import Execution, Reason, State
 from dkronpy.model.explanation import REPLACED
 from dkronpy.model.job import Job
-from dkronpy.model.notification import Event, Notification, Occasion, Outage, Problem, Subject, Urgency
+from dkronpy.model.notification import Notification, Subject
+from dkronpy.model.outage import Event, Occasion, Outage, Problem, Urgency
 from dkronpy.model.silence import Silence
 from dkronpy.model.told import Heard
 from dkronpy.model.units import DAY, HOUR, MINUTE

@@ -22,7 +22,7 @@ from dkronpy.history.contract import AuditQuery, Query
 from dkronpy.model.activity import ObjectKind
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.job import Edit, Job
-from dkronpy.model.notification import Outage
+from dkronpy.model.outage import Outage
 from dkronpy.model.silence import Silence
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import MINUTE

@@ -17,12 +17,9 @@ from dkronpy.api.silences import SilenceCache
 from dkronpy.catalog.alert_kinds import NOTIFICATIONS
 from dkronpy.catalog.job_names import job_name
 from dkronpy.model.access import Need
-from dkronpy.model.notification import (
-    Notification,
-    Occasion,
-    Problem,
-    Subject,
-)
+from dkronpy.model.faults import HealthChecks
+from dkronpy.model.notification import Notification, Subject
+from dkronpy.model.outage import Occasion, Problem
 from dkronpy.model.times import rfc3339
 from dkronpy.notify.facts import Facts, JobFacts
 from dkronpy.notify.gathering import current
@@ -99,11 +96,12 @@ class NotificationShape(msgspec.Struct, frozen=True):
 
 
 class NotificationRoutes:
-    def __init__(self, context: Context, active: SilenceCache) -> None:
+    def __init__(self, context: Context, active: SilenceCache, checks: HealthChecks) -> None:
         self._context = context
         self._mirror = context.services.mirror
         self._now = context.services.now
         self._active = active
+        self._checks = checks
 
     def routes(self) -> list[web.RouteDef]:
         return [web.get("/v1/notifications", self.all)]
@@ -143,6 +141,7 @@ class NotificationRoutes:
                 job = JobFacts(subject, None if stored is None else stored.value)
             else:
                 job = current(subject, self._mirror, members, self._active.get())
+            job = job.with_check(self._checks)
             outage = visibility.seen_outage(subject.name, job.subject.outage)
             if outage.cause and visibility.hides_output([subject.name]):
                 outage = replace(outage, cause="")

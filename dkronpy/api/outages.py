@@ -19,7 +19,7 @@ from dkronpy.catalog.alert_kinds import SILENCES
 from dkronpy.catalog.chains import blockers, jobs_below
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.mirror import Change
-from dkronpy.model.notification import Outage, Problem, Urgency
+from dkronpy.model.outage import Outage, Problem, Urgency
 from dkronpy.model.times import rfc3339
 
 _GRAVITY: Final = {Problem.FAILED: 0, Problem.MISSED: 0, Problem.LATE: 1, Problem.LONG: 1, Problem.UNUSUAL: 2}

@@ -30,6 +30,7 @@ from dkronpy.api.shapes import (
     time_or_null,
 )
 from dkronpy.api.silences import SilenceCache, SilenceShape, silence_shapes
+from dkronpy.catalog.alarms import open_alarms
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.moves import moving_jobs
 from dkronpy.catalog.silences import Silences
@@ -257,7 +258,7 @@ class OverviewRoutes:
         states = Counter(run.state for run in running)
         alarms = [
             AlarmShape(name, _text(alarm, visibility), rfc3339(alarm.since), alarm.by, node_of_alarm(name))
-            for name, alarm in mirror.open_alarms.items()
+            for name, alarm in open_alarms(mirror).items()
             if surroundings.may_read(f"{name} {_text(alarm, visibility)}")
         ]
         warnings = filter(surroundings.may_read, self._services.warnings())

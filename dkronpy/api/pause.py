@@ -23,7 +23,7 @@ from dkronpy.history.contract import HistoryError, Query
 from dkronpy.model.access import Need
 from dkronpy.model.execution import Reason, State
 from dkronpy.model.job import Job
-from dkronpy.model.notification import Urgency
+from dkronpy.model.outage import Urgency
 from dkronpy.model.records import Pause
 from dkronpy.model.times import rfc3339
 from dkronpy.planning.fires import readable_schedule

@@ -32,10 +32,10 @@ from dkronpy.history.contract import Query
 from dkronpy.model.access import Need
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.job import Job
-from dkronpy.model.notification import Outage, Problem
+from dkronpy.model.outage import Outage, Problem
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import MINUTE
-from dkronpy.notify.message import one_line
+from dkronpy.plain_text import one_line
 from dkronpy.planning.run import MAX_EXECUTIONS, Run
 from dkronpy.store.contract import StoreError
 

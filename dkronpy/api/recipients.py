@@ -29,12 +29,7 @@ from dkronpy.model.channel import Channel, ChannelRecord
 from dkronpy.model.channel_kinds import KINDS
 from dkronpy.model.fields import validated
 from dkronpy.model.job import Job
-from dkronpy.model.notification import (
-    OWNER,
-    Event,
-    Notify,
-    Urgency,
-)
+from dkronpy.model.outage import OWNER, Event, Notify, Urgency
 from dkronpy.notify.http import NotSent
 from dkronpy.notify.owners import owner_channel
 from dkronpy.planning.oncall.recipients import defaults, missing, reachable, recipients, selects

@@ -22,7 +22,7 @@ from dkronpy.model.execution import Execution, Origin, ParentRun, Reason, State,
 from dkronpy.model.job import Job, JobState, JobStatus
 from dkronpy.model.limits import Limits
 from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.notification import Problem
+from dkronpy.model.outage import Problem
 from dkronpy.model.records import Drain, Pause
 from dkronpy.model.times import rfc3339
 from dkronpy.planning.counters import usual_duration

@@ -19,11 +19,12 @@ from dkronpy.api.shapes import Timestamp, time_or_null
 from dkronpy.catalog.alert_kinds import SILENCES
 from dkronpy.catalog.job_names import job_name
 from dkronpy.catalog.mirror import Change, Mirror
-from dkronpy.catalog.silences import ActiveSilences, Silences
+from dkronpy.catalog.silences import ActiveSilences, Silences, silences_of
 from dkronpy.model.access import Need
 from dkronpy.model.fields import SpecError, validated
+from dkronpy.model.names import is_named
 from dkronpy.model.records import Deed
-from dkronpy.model.silence import Silence, SilenceSpec, TakeSpec, is_named
+from dkronpy.model.silence import Silence, SilenceSpec, TakeSpec
 from dkronpy.model.times import rfc3339
 from dkronpy.model.unknown_fields import unknown_fields
 from dkronpy.planning.oncall.silences import next_window, silent_until
@@ -177,7 +178,7 @@ class SilenceRoutes:
     @needs(Need.RUN)
     async def give_back(self, request: web.Request) -> web.Response:
         self._context.job(name := request.match_info["job"])
-        for id, silence in self._mirror.silences_of(name).items():
+        for id, silence in silences_of(self._mirror, name).items():
             if silence.taken:
                 await self._silences.delete(id, by=by(request))
                 return self._answer(request, id, silence)

@@ -14,7 +14,7 @@ from dkronpy.api.answers import Problem, answer, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.requests import present, read_body
 from dkronpy.api.shapes import Timestamp, time_or_null
-from dkronpy.catalog.standby import Pairings, bulletin
+from dkronpy.catalog.standby import Pairings, bulletin, pairing_of
 from dkronpy.model.access import Need
 from dkronpy.model.standby import Inquiry, Pairing, Promotion
 from dkronpy.model.units import format_duration
@@ -62,7 +62,8 @@ class StandbyRoutes:
 
     @property
     def _mine(self) -> Pairing:
-        return _UNPAIRED if self._mirror.pairing is None else self._mirror.pairing.value
+        pairing = pairing_of(self._mirror)
+        return _UNPAIRED if pairing is None else pairing.value
 
     @needs(Need.SIGN_IN)
     async def get(self, request: web.Request) -> web.Response:
@@ -111,7 +112,7 @@ class StandbyRoutes:
         mirror = self._mirror
         if mirror.fault is not None or self._services.cluster.leader() is None:
             raise Problem(503, mirror.fault or "no server leads", headers={"Retry-After": "1"})
-        if mirror.pairing is None and self._services.settings().standby_of:
+        if pairing_of(mirror) is None and self._services.settings().standby_of:
             raise Problem(503, "its leader has yet to find out whether it stands by", headers={"Retry-After": "1"})
         await self._pairings.meet(inquiry.stance)
         return answer(request, bulletin(mirror, self._mine, inquiry, self._services.now()))

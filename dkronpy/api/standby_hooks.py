@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from typing import Final
 
 from aiohttp import web
 
 from dkronpy.api.answers import Problem
-from dkronpy.api.context import Hooks, Services
+from dkronpy.api.context import Hooks
 from dkronpy.api.requests import subject_of
-from dkronpy.catalog.standby_kinds import PAIRING
+from dkronpy.catalog.mirror import Mirror
+from dkronpy.catalog.standby import is_dormant, pairing_of
+from dkronpy.config import Settings
 from dkronpy.model.records import Pause
 
 _COPIED: Final = frozenset([
@@ -23,9 +26,9 @@ _LOCAL: Final = re.compile(r"/executions|/records/|^DELETE .*/backfill$")
 
 
 class StandbyHooks(Hooks):
-    def __init__(self, services: Services) -> None:
-        self._mirror = services.mirror
-        self._settings = services.settings
+    def __init__(self, mirror: Mirror, settings: Callable[[], Settings]) -> None:
+        self._mirror = mirror
+        self._settings = settings
 
     def check_write(self, request: web.Request) -> None:
         """Raise Problem 409 if this change belongs to the cluster that schedules, and this one stands by."""
@@ -37,10 +40,10 @@ class StandbyHooks(Hooks):
             raise Problem(409, f"this cluster stands by: send that to {other}, or take over with dkron standby promote")
 
     def dormant(self) -> bool:
-        return (pairing := self._mirror.get(PAIRING, None)) is not None and pairing.value.dormant
+        return is_dormant(self._mirror)
 
     def pause(self) -> Pause | None:
         """To people, a standby is paused."""
-        if (pairing := self._mirror.get(PAIRING, None)) is None or not pairing.value.standby:
+        if (pairing := pairing_of(self._mirror)) is None or not pairing.value.standby:
             return None
         return Pause(pairing.value.since, reason="this cluster stands by for another one", by=pairing.value.by)

@@ -46,7 +46,7 @@ from dkronpy.planning.timeline.bars import bars, joined
 from dkronpy.planning.timeline.overlaps import coming_overlaps, crowds
 from dkronpy.planning.timeline.rescheduling import rescheduled
 from dkronpy.planning.timeline.tracks import Forecast, Outlook, Stretch, Track, TrackKind
-from dkronpy.planning.whatif.courses import Work
+from dkronpy.planning.work import Work
 from dkronpy.schedule import ScheduleError
 from dkronpy.schedule.base import END
 

@@ -6,7 +6,7 @@ import asyncio
 import time
 from typing import Final, TypeVar
 
-from dkronpy.planning.whatif.courses import Work
+from dkronpy.planning.work import Work
 
 _TURN: Final = 0.003
 """How many seconds to work before other tasks get a turn."""

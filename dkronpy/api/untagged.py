@@ -14,8 +14,8 @@ from dkronpy.api.answers import answer, invalid
 from dkronpy.api.context import Context
 from dkronpy.api.joining import nodes_of
 from dkronpy.api.requests import json_object
+from dkronpy.catalog.alarms import Alarms
 from dkronpy.catalog.alert_kinds import GROWTH
-from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.writing import JobNotFound
 from dkronpy.model.access import Need
 from dkronpy.model.fields import SpecError, validated

@@ -13,8 +13,9 @@ from dkronpy.api.shapes import Timestamp, one_of
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND
 from dkronpy.planning.fires import readable_schedule
-from dkronpy.planning.whatif.courses import Effect, Example, Work
+from dkronpy.planning.whatif.courses import Effect, Example
 from dkronpy.planning.whatif.prospect import AffectedDependent, BusyMinute, ChangedRuns, Scenario
+from dkronpy.planning.work import Work
 from dkronpy.schedule import Schedule
 
 

@@ -13,12 +13,11 @@ import msgspec
 from dkronpy.backup.file import BackupError, Counted, Piece, Run, Value, read
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.kinds import Backup
-from dkronpy.election.claims import LEASE
 from dkronpy.history.contract import AuditQuery, History, Query
 from dkronpy.model.activity import AuditEntry
 from dkronpy.model.execution import Execution, OutputChunk
 from dkronpy.model.figures import JobFigures
-from dkronpy.model.records import Epoch, Pause
+from dkronpy.model.records import LEASE, Epoch, Pause
 from dkronpy.store.contract import MAX_PARTS, Delete, Operation, Put, Store
 
 AHEAD: Final = 1000

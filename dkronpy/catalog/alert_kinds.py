@@ -8,7 +8,8 @@ from typing import Final
 from dkronpy.catalog.keys import CONFIGURATION, LOCAL, SHARED
 from dkronpy.catalog.kinds import DeletedWithLast, Named, OnDelete, Quoted, Single, Standby
 from dkronpy.model.channel import ChannelRecord
-from dkronpy.model.notification import OWNER, Absences, Alarm, Notification
+from dkronpy.model.notification import Absences, Alarm, Notification
+from dkronpy.model.outage import OWNER
 from dkronpy.model.silence import Silence
 from dkronpy.model.untagged import Growth
 

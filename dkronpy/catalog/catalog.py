@@ -1,31 +1,25 @@
-"""All that a server writes to the store, in one object."""
+"""What a server writes to the store, in one object."""
 
 from __future__ import annotations
 
 import asyncio
 import logging
-import time
-from collections.abc import Callable
-from typing import Final
+from collections.abc import Callable, Sequence
+from typing import Any, Final
 
 from dkronpy.catalog.accounts import Roles, Tokens, WebSessions
 from dkronpy.catalog.audit import Archive, ArchivedStore, Auditor
-from dkronpy.catalog.channels import Channels
 from dkronpy.catalog.cluster_zone import ClusterZones
-from dkronpy.catalog.comparisons import Comparisons
-from dkronpy.catalog.controls import Alarms, Calendars, ConcurrencyGroups, Controls, ExecutorDescriptions, Sources
+from dkronpy.catalog.controls import Calendars, ConcurrencyGroups, Controls, ExecutorDescriptions
 from dkronpy.catalog.external_runs import ExternalRuns, Pings
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.mirror import Mirror
-from dkronpy.catalog.moves import Moves, MoveWriteHooks
 from dkronpy.catalog.output_feed import OutputFeed
 from dkronpy.catalog.people import People
 from dkronpy.catalog.receipts import Receipts
 from dkronpy.catalog.requests import Backfills, Links, Requests
-from dkronpy.catalog.saved_views import SavedViews
-from dkronpy.catalog.secrets import JobSecrets, Sealing
-from dkronpy.catalog.silences import Silences
-from dkronpy.catalog.standby import DeletionMarks, Pairings
+from dkronpy.catalog.secrets import JobSecrets, SealedRecords, Sealing
+from dkronpy.catalog.writing import WriteHooks
 from dkronpy.history.contract import History
 from dkronpy.store.contract import Store, StoreError
 from dkronpy.tasks import needed
@@ -37,9 +31,10 @@ SEALING: Final = 10.0
 
 
 class Catalog:
-    """A writer for each kind of record. Build it before the mirror loads, because writers follow its changes.
+    """The writers of the core's records. Build it before the mirror loads, because writers follow its changes.
 
-    `now` returns the time (ns) that the servers agree on. `archive` also gets each audit entry."""
+    `now` returns the time (ns) that the servers agree on. `archive` also gets each audit entry. Features build
+    their own writers on `store`, `sealing` and `hooks`."""
 
     def __init__(
         self,
@@ -49,6 +44,7 @@ class Catalog:
         now: Callable[[], int],
         sealing: Sealing,
         archive: Archive | None = None,
+        hooks: Sequence[WriteHooks] = (),
     ) -> None:
         self.mirror = mirror
         self.now = now
@@ -57,32 +53,28 @@ class Catalog:
         self.auditor = Auditor(store, mirror, now, archive)
         if archive is not None:
             store = ArchivedStore(store, mirror.keys, archive)
-        hooks = (MoveWriteHooks(), DeletionMarks())
+        self.store = store
+        self.sealing = sealing
+        self.hooks = hooks
         self.jobs = Jobs(store, mirror, now, hooks)
         self.requests = Requests(store, mirror, now)
         self.receipts = Receipts(store, mirror, now)
         self.backfills = Backfills(store, mirror, now)
-        self.moves = Moves(store, mirror, now)
-        self.comparisons = Comparisons(store, mirror, now, history, self.jobs)
         self.links = Links(store, mirror, now, self.requests)
-        self.silences = Silences(store, mirror, now, self.links)
         self.controls = Controls(store, mirror, now)
         self.zones = ClusterZones(store, mirror, now)
-        self.pairings = Pairings(store, mirror, now)
         self.calendars = Calendars(store, mirror, now)
         self.groups = ConcurrencyGroups(store, mirror, now)
-        self.channels = Channels(store, mirror, now, sealing, hooks)
         self.secrets = JobSecrets(store, mirror, now, sealing, hooks)
-        self.views = SavedViews(store, mirror, now, hooks)
         self.roles = Roles(store, mirror, now, hooks)
         self.tokens = Tokens(store, mirror, now)
         self.sessions = WebSessions(store, mirror, now)
         self.people = People(store, mirror, now, sealing)
         self.external_runs = ExternalRuns(store, mirror, now, history, self.feed)
         self.pings = Pings(store, mirror, now, self.external_runs)
-        self.alarms = Alarms(store, mirror, now)
         self.executors = ExecutorDescriptions(store, mirror, now)
-        self.sources = Sources(store, mirror, time.time_ns)  # the clock that dates this server's files
+        self.sealed: list[SealedRecords[Any]] = [self.secrets]
+        """The writers of the secrets that users enter. Features add theirs, so that a new key reaches all of them."""
 
     async def run(self, leading: Callable[[], bool]) -> None:
         """Do the writes that no request waits for, until cancelled. `leading` says whether this server leads."""
@@ -97,9 +89,8 @@ class Catalog:
     async def seal_again(self, *, only_private: bool = False) -> None:
         """Encrypt all secrets with the primary key, so that older keys can be removed, or only those that no other
         server can read. Raises StoreError."""
-        await self.channels.seal_again(only_private=only_private)
-        await self.secrets.seal_again(only_private=only_private)
-        await self.people.seal_again(only_private=only_private)
+        for writer in (*self.sealed, self.people):
+            await writer.seal_again(only_private=only_private)
 
     async def _keep_sealed(self, leading: Callable[[], bool]) -> None:
         """Only the leader follows a change of the primary key: servers that disagree about it would undo each other's

@@ -26,7 +26,7 @@ from dkronpy.model.channel_secrets import (
 )
 from dkronpy.model.differences import MASK, Concealed, FieldValues, by_path
 from dkronpy.model.fields import SpecError, validated
-from dkronpy.model.notification import OWNER
+from dkronpy.model.outage import OWNER
 from dkronpy.model.references import no_channel
 from dkronpy.planning.exclusions import blackout_spans
 from dkronpy.schedule import ScheduleError

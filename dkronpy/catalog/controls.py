@@ -2,29 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from itertools import pairwise
 from typing import Final
 
 import msgspec
 
-from dkronpy.catalog.alert_kinds import ALARMS, GROWTH
-from dkronpy.catalog.dsari_kinds import SOURCES
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.kinds import RecordKind
-from dkronpy.catalog.migration_kinds import TAKEOVER
 from dkronpy.catalog.writing import MOST_NAMED, HasDependents, NamedRecords, Owned, Writer, is_owned
 from dkronpy.model.activity import Action, ObjectKind
 from dkronpy.model.calendar import Calendar, CalendarRecord, CalendarRevision
 from dkronpy.model.differences import FieldValues, concealed
-from dkronpy.model.notification import Alarm
 from dkronpy.model.options import Description
-from dkronpy.model.records import ClusterSettings, ConcurrencyGroup, Drain, Pause, SourceRecord
-from dkronpy.model.takeover import Takeover
-from dkronpy.model.untagged import Growth
+from dkronpy.model.records import ClusterSettings, ConcurrencyGroup, Drain, Pause
 from dkronpy.store.contract import Put
 
-# ---- The pause, the settings, which nodes are drained, and the takeover.
+# ---- The pause, the settings, and which nodes are drained.
 
 
 class Controls(Writer):
@@ -83,10 +76,6 @@ class Controls(Writer):
             lambda _, __: self._audit(by, Action.UNDRAINED, ObjectKind.NODE, node),
         )
         return drain is not None
-
-    async def change_takeover(self, change: Callable[[Takeover], Takeover]) -> None:
-        """Record a step in the takeover of Dkron's data."""
-        await self._update(TAKEOVER, None, lambda old: change(old or Takeover()))
 
 
 # ---- Calendars, each stored with its latest revisions.
@@ -182,53 +171,6 @@ def _check_owner(name: str, old: ConcurrencyGroup | None, source: str, take: boo
         raise Owned.group(name, old)
 
 
-# ---- Alarms: faults of the cluster that a server has noticed. The leader turns them into notifications.
-
-
-class Alarms(Writer):
-    async def begin(self, name: str, alarm: Alarm) -> None:
-        """Record an alarm. If another server has recorded the same one, keep that."""
-        await self._update(ALARMS, name, lambda old: alarm if old is None or old.ended else old)
-
-    async def take_over(self, name: str, by: str) -> None:
-        """Make another server responsible for ending the alarm, because the one that raised it is gone."""
-        await self._change(name, lambda alarm: msgspec.structs.replace(alarm, by=by))
-
-    async def reword(self, name: str, text: str) -> None:
-        """Bring the text of an alarm up to date. Nobody is notified of that."""
-        await self._change(name, lambda alarm: msgspec.structs.replace(alarm, text=text))
-
-    async def end(self, name: str, text: str = "") -> None:
-        """Record that the fault is over, with a new text of one sentence if the old one no longer holds."""
-        words = {"text": text, "title": text} if text else {}
-        await self._change(name, lambda alarm: msgspec.structs.replace(alarm, **words, ended=self._now()))
-
-    async def _change(self, name: str, change: Callable[[Alarm], Alarm]) -> None:
-        """Change an alarm that is open."""
-        await self._update(ALARMS, name, lambda old: old if old is None or old.ended else change(old))
-
-    async def note_alone(self, created: int) -> None:
-        """Record that the jobs created up to this time (ns) have been in a cluster of one node."""
-
-        def make(old: Growth | None) -> Growth:
-            return Growth(created) if old is None else Growth(max(old.alone, created), old.accepted)
-
-        await self._update(GROWTH, None, make)
-
-    async def accept_untagged(self, created: int, *, by: str) -> None:
-        """Raise no alarm about the jobs without tags that were created up to this time (ns)."""
-
-        def make(old: Growth | None) -> Growth:
-            return Growth(0, created) if old is None else Growth(old.alone, max(old.accepted, created))
-
-        await self._update(
-            GROWTH,
-            None,
-            make,
-            lambda _, __: self._audit(by, Action.CHANGED, ObjectKind.SETTINGS, detail="untagged: all"),
-        )
-
-
 # ---- Descriptions of the executors that packages on some nodes have, for the servers that lack these packages.
 
 
@@ -236,39 +178,3 @@ class ExecutorDescriptions(Writer):
     async def put(self, name: str, description: Description | None) -> None:
         """Replace the description of an executor; None deletes it."""
         await self._update(self._keys.executor, name, lambda _: description)
-
-
-# ---- Decides whose files count when several servers have the same directory of jobs.
-
-AHEAD: Final = 4 << 61
-"""Added to the times in the store (ns). A release that reads the same files differently raises it by `1 << 61`. So
-the newest release decides as soon as one of its servers has the directory: older ones report that their files are
-outdated, and neither change its jobs back nor remove those that only newer servers find."""
-
-
-class Sources(Writer):
-    """The files that changed last count. If two sets are equally old, the one with the larger digest counts, so that
-    all servers decide alike."""
-
-    def holds(self, directory: str, digest: str) -> bool:
-        """Whether the files with this digest count, as far as this server knows."""
-        source = self._mirror.table(SOURCES).get(directory)
-        return source is not None and source.value.digest == digest
-
-    async def claim(self, directory: str, digest: str, newest: int, *, by: str, force: bool) -> bool:
-        """Make these files count, unless another server has newer ones. With `force`, make them count in any case.
-        Return whether they count."""
-
-        def make(old: SourceRecord | None) -> SourceRecord:
-            changed = newest + AHEAD
-            if old is not None:
-                if old.digest == digest:
-                    return old
-                if force or old.by == by:  # this server's earlier files are older, whatever their times say
-                    changed = max(changed, old.newest + 1)
-                elif (old.newest, old.digest) > (changed, digest):
-                    return old
-            return SourceRecord(digest, changed, self._now(), by)
-
-        _, record = await self._update(SOURCES, directory, make)
-        return record.digest == digest

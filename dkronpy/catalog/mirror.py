@@ -12,22 +12,17 @@ from typing import Any, Final, Generic, TypeVar
 import msgspec
 
 from dkronpy.catalog import rollback
-from dkronpy.catalog.alert_kinds import ALARMS, SILENCES
 from dkronpy.catalog.keys import Keys
 from dkronpy.catalog.kinds import AnyKind, RecordKind
-from dkronpy.catalog.standby_kinds import PAIRING
 from dkronpy.model import executors
 from dkronpy.model.cluster_zone import ClusterZone
 from dkronpy.model.credentials import Link, LinkSecret
 from dkronpy.model.execution import Execution, execution_id
 from dkronpy.model.job import Job
 from dkronpy.model.limits import Limits
-from dkronpy.model.notification import Alarm
 from dkronpy.model.order import Key
 from dkronpy.model.records import ClusterSettings, Cursor, Epoch, Pause, RunRecord
 from dkronpy.model.references import Reference, references
-from dkronpy.model.silence import Silence
-from dkronpy.model.standby import Pairing
 from dkronpy.schedule.zones import share_zone
 from dkronpy.store.contract import Compacted, Entry, Event, Store, Unavailable
 
@@ -183,22 +178,6 @@ class Mirror:
         return self.get(self.keys.pause, None)
 
     @property
-    def pairing(self) -> Versioned[Pairing] | None:
-        return self.get(PAIRING, None)
-
-    @property
-    def dormant(self) -> bool:
-        """Whether this cluster stands by for another one."""
-        return (pairing := self.pairing) is not None and pairing.value.dormant
-
-    @property
-    def shown_pause(self) -> Pause | None:
-        """The newest pause as people are told of it: to them, a standby is paused."""
-        if (pairing := self.pairing) is not None and pairing.value.standby:
-            return Pause(pairing.value.since, reason="this cluster stands by for another one", by=pairing.value.by)
-        return None if self.pause is None else self.pause.value
-
-    @property
     def settings(self) -> Versioned[ClusterSettings] | None:
         return self.get(self.keys.settings, None)
 
@@ -216,12 +195,6 @@ class Mirror:
         return self.get(self.keys.epoch, None)
 
     @property
-    def open_alarms(self) -> dict[str, Alarm]:
-        """Return the faults that the cluster has now, the oldest first."""
-        alarms = {name: alarm.value for name, alarm in self.table(ALARMS).items() if not alarm.value.ended}
-        return dict(sorted(alarms.items(), key=lambda item: item[1].since))
-
-    @property
     def fault(self) -> str | None:
         """Why the mirror may be out of date, as a message for people."""
         if self.healthy:
@@ -237,10 +210,6 @@ class Mirror:
                 await gone.wait()
         finally:
             unsubscribe()
-
-    def silences_of(self, job: str) -> dict[str, Silence]:
-        """Return the silences that name only this job, by id."""
-        return {id: stored.value for id, stored in self.table(SILENCES).items() if stored.value.jobs == (job,)}
 
     def in_flight(self) -> Iterator[Execution]:
         """Yield every execution that has not ended."""

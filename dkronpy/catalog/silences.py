@@ -23,9 +23,10 @@ from dkronpy.model.credentials import TakeLink
 from dkronpy.model.differences import FieldValues
 from dkronpy.model.fields import SpecError
 from dkronpy.model.job import JobState
-from dkronpy.model.notification import OWNER
+from dkronpy.model.names import is_named
+from dkronpy.model.outage import OWNER
 from dkronpy.model.records import Deed
-from dkronpy.model.silence import Silence, SilenceSpec, TakeSpec, is_named
+from dkronpy.model.silence import Silence, SilenceSpec, TakeSpec
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import DAY
 from dkronpy.planning.exclusions import blackout_spans
@@ -43,6 +44,11 @@ def trouble_since(state: JobState) -> int | None:
     if state.outage is not None and not state.outage.ended:
         times.append(state.outage.since)
     return min(times, default=None)
+
+
+def silences_of(mirror: Mirror, job: str) -> dict[str, Silence]:
+    """Return the silences that name only this job, by id."""
+    return {id: stored.value for id, stored in mirror.table(SILENCES).items() if stored.value.jobs == (job,)}
 
 
 class ActiveSilences:
@@ -125,7 +131,7 @@ class Silences(Writer):
                 raise JobNotFound(job)
             if trouble_since(state_of(self._mirror, job)) is None:
                 raise NotBroken("", f"job {job!r} is not broken: to hear nothing of its next failure, silence it")
-            taken = (old for old in self._mirror.silences_of(job).values() if old.taken and not is_over(old, now))
+            taken = (old for old in silences_of(self._mirror, job).values() if old.taken and not is_over(old, now))
             return spec.silence(job, now, by, next((old.reason for old in taken), ""))
 
         return await self._add(make, by)
@@ -148,7 +154,7 @@ class Silences(Writer):
             guards = [await self._lineage()]
             silence = make(self._now())
             job, id = silence.job, secrets.token_hex(4)
-            same = mirror.silences_of(job) if job else {}
+            same = silences_of(mirror, job) if job else {}
             replaced = [other for other, old in same.items() if old.taken and silence.taken]
             if self._count_of_team(silence) - len(replaced) >= MAX_SILENCES:
                 raise JobError("", f"there are {MAX_SILENCES} silences already: end some, or use patterns such as db-*")

@@ -36,10 +36,19 @@ from dkronpy.store.contract import Delete, Operation, Put
 # ---- The record of this cluster.
 
 
+def pairing_of(mirror: Mirror) -> Versioned[Pairing] | None:
+    return mirror.get(PAIRING, None)
+
+
+def is_dormant(mirror: Mirror) -> bool:
+    """Return whether this cluster stands by for another one."""
+    return (pairing := pairing_of(mirror)) is not None and pairing.value.dormant
+
+
 class Pairings(Writer):
     async def begin(self, *, standby: bool) -> None:
         """Create the record with this role, unless there is one."""
-        if self._mirror.pairing is None:
+        if pairing_of(self._mirror) is None:
             await self._update(PAIRING, None, lambda old: old or self._new(standby, BY))
 
     async def follow(self, *, by: str) -> None:
@@ -62,7 +71,7 @@ class Pairings(Writer):
     async def meet(self, theirs: Stance) -> None:
         """Stand by if the other cluster has taken over."""
         await self.begin(standby=False)
-        while (mine := self._mirror.pairing) is not None and gives_way(mine.value, theirs):
+        while (mine := pairing_of(self._mirror)) is not None and gives_way(mine.value, theirs):
             jobs = (job.value for job in self._mirror.jobs.values())
             await self.replace(mine, stood_down(mine.value, theirs, jobs, self._now()))
 
@@ -76,7 +85,7 @@ class Pairings(Writer):
 
     async def until(self, holds: Callable[[Pairing], bool]) -> None:
         """Wait until the record, if there is one, meets a condition."""
-        while (mine := self._mirror.pairing) is not None and not holds(mine.value):
+        while (mine := pairing_of(self._mirror)) is not None and not holds(mine.value):
             await self._mirror.reached(self._mirror.revision + 1)
 
     def _new(self, standby: bool, by: str) -> Pairing:
@@ -100,7 +109,7 @@ class DeletionMarks(WriteHooks):
     """Makes a deletion last in a pair of clusters, where the record would otherwise be copied again."""
 
     def with_deletion(self, mirror: Mirror, kind: AnyKind, key: str, record: Any, now: int) -> Sequence[Operation]:
-        if kind.life_cycle.standby is not Standby.TWO_WAY or mirror.pairing is None:
+        if kind.life_cycle.standby is not Standby.TWO_WAY or pairing_of(mirror) is None:
             return ()
         id, deletion = key.removeprefix(mirror.keys.root), mirror.keys.of(DELETIONS)
         marks = mirror.table(DELETIONS).items()

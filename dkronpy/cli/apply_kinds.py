@@ -21,7 +21,7 @@ from dkronpy.model.channel_secrets import without_secrets
 from dkronpy.model.document import Document as Record
 from dkronpy.model.document import differences, written_fields
 from dkronpy.model.fields import SpecError, Text, check_group_name, check_name, validated
-from dkronpy.model.notification import OWNER, Escalation
+from dkronpy.model.outage import OWNER, Escalation
 from dkronpy.model.records import WrittenSettings
 from dkronpy.model.unknown_fields import unknown_fields
 from dkronpy.planning.calendars import coverage, prepared

@@ -114,7 +114,7 @@ async def _of_member(context: Context, settings: Settings, work: Callable[[Store
     """Call `work` with the store of a server that runs an etcd. If that does not answer, read its files."""
     from tempfile import TemporaryDirectory
 
-    from dkronpy.agent.startup import StartError
+    from dkronpy.model.faults import StartError
     from dkronpy.replication.files import DataDirectory
     from dkronpy.replication.snapshots import pages_on_disk, write_store
     from dkronpy.store.contract import Unavailable
@@ -246,10 +246,10 @@ def _run(coroutine: Coroutine[Any, Any, _T]) -> _T:
     """Run a coroutine. Raises CommandError if it fails."""
     import asyncio
 
-    from dkronpy.agent.startup import StartError
     from dkronpy.backup.file import BackupError
     from dkronpy.gossip.context import GossipError
     from dkronpy.history.contract import HistoryError
+    from dkronpy.model.faults import StartError
     from dkronpy.replication.files import ReplicationError
     from dkronpy.store.contract import StoreError
 

@@ -93,12 +93,12 @@ async def _exported(settings: Settings, own: Namespace) -> bytes | None:
     from aiohttp import web
 
     from dkronpy import __version__
-    from dkronpy.agent.startup import StartError
     from dkronpy.agent.stores import open_history
     from dkronpy.config.addresses import Address
     from dkronpy.exporter import Exporter
     from dkronpy.history.contract import HistoryError
     from dkronpy.metrics.job_metrics import JobText
+    from dkronpy.model.faults import StartError
 
     async with AsyncExitStack() as stack:
         try:

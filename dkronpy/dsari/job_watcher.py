@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Final
@@ -12,13 +13,15 @@ import msgspec
 
 from dkronpy.catalog.alert_kinds import CHANNELS
 from dkronpy.catalog.catalog import Catalog
-from dkronpy.catalog.dsari_kinds import SOURCES
 from dkronpy.catalog.writing import EditConflict, HasDependents, JobError, JobNotFound, ParentNotFound
 from dkronpy.dsari.config_files import signature
 from dkronpy.dsari.jobs import Content, load
+from dkronpy.dsari.kinds import SOURCES
+from dkronpy.dsari.model import SourceReport, SourceState
+from dkronpy.dsari.sources import Sources
 from dkronpy.dsari.values import InvalidConfig
 from dkronpy.model.job import Job
-from dkronpy.model.records import ConcurrencyGroup, SourceReport, SourceState
+from dkronpy.model.records import ConcurrencyGroup
 from dkronpy.store.contract import StoreError
 from dkronpy.threads import Threads
 
@@ -204,7 +207,7 @@ class JobWatcher:
         self._node = node
         self._catalog = catalog
         self._mirror = catalog.mirror
-        self._sources = catalog.sources
+        self._sources = Sources(catalog.store, catalog.mirror, time.time_ns)  # the clock that dates this server's files
         self._now = catalog.now
         self._delete = delete
         self._files = Threads(f"the job directory {path}")

@@ -15,16 +15,16 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import quote, unquote
 
-from dkronpy.catalog.dsari_kinds import FILE_MARKS
 from dkronpy.catalog.job_names import find_job
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.requests import Requests
 from dkronpy.catalog.writing import JobError, JobNotFound
+from dkronpy.dsari.kinds import FILE_MARKS
+from dkronpy.dsari.model import FileMark
 from dkronpy.dsari.trigger_parser import MAX_FILE, parse
 from dkronpy.model.execution import Trigger
 from dkronpy.model.fields import SpecError
-from dkronpy.model.records import FileMark
 from dkronpy.model.requests import to_trigger
 from dkronpy.store.contract import Guard, Put, Store, StoreError
 from dkronpy.threads import Threads

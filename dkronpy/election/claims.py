@@ -11,7 +11,7 @@ from typing import Final
 
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import EMPTY, Mirror, Versioned
-from dkronpy.model.records import Epoch
+from dkronpy.model.records import LEASE, Epoch
 from dkronpy.store.contract import Delete, Guard, Operation, Put, Store, StoreError, batches
 
 log = logging.getLogger(__name__)
@@ -28,8 +28,6 @@ log = logging.getLogger(__name__)
 # The times below hold while renewals arrive every second. A slow store stretches them, by `Claims.stretch`: it is as
 # slow for the next leader, and a change of leaders only adds to its load.
 
-LEASE: Final = 5.0
-"""Seconds without a renewal after which the lease has expired."""
 RENEWAL: Final = 1.0
 """Seconds between renewals."""
 FRESH: Final = 3.0

@@ -24,7 +24,7 @@ from dkronpy.model.dependency import LoopError, ancestors
 from dkronpy.model.executors import EXTERNAL
 from dkronpy.model.fields import SpecError
 from dkronpy.model.hidden_options import shown_options
-from dkronpy.model.notification import OWNER
+from dkronpy.model.outage import OWNER
 from dkronpy.model.references import MAIL_SERVER, Reference, references
 from dkronpy.model.requests import Counters, parse_counters, parse_execution
 from dkronpy.model.times import rfc3339

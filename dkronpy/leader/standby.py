@@ -11,6 +11,7 @@ import msgspec
 
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.mirror import Change, Mirror, Versioned
+from dkronpy.catalog.standby import is_dormant, pairing_of
 from dkronpy.catalog.standby_kinds import PAIRING
 from dkronpy.catalog.writing import guard
 from dkronpy.election.claims import Deposed
@@ -31,8 +32,7 @@ class StandbyHolder(Holder):
 
     @property
     def reason(self) -> str:
-        mine = self._mirror.get(PAIRING, None)
-        return "as a standby" if mine is not None and mine.value.dormant else ""
+        return "as a standby" if is_dormant(self._mirror) else ""
 
     async def check(self) -> None:
         await self._find_role()
@@ -42,13 +42,13 @@ class StandbyHolder(Holder):
         self.changed(board, ())
 
     def changed(self, board: Board, changes: Sequence[Change]) -> bool:
-        mine = self._mirror.get(PAIRING, None)
+        mine = pairing_of(self._mirror)
         board.hold.backfills = () if mine is None else mine.value.backfilling
         return mine is not None and mine.value.pending and any(change.kind == PAIRING.name for change in changes)
 
     def must_switch(self, board: Board) -> bool:
         """Whether the role has changed, and the board has finished what belongs to the old one."""
-        if (mine := self._mirror.get(PAIRING, None)) is None or not mine.value.pending:
+        if (mine := pairing_of(self._mirror)) is None or not mine.value.pending:
             return False
         copying = board.hold.active and self._from_other.states
         return not (board.backlogs or board.upcoming_edits or board.inbox.edits or copying)
@@ -56,7 +56,7 @@ class StandbyHolder(Holder):
     async def switch(self, resources: Resources, epoch: Versioned[Epoch]) -> None:
         """Take up a new role, before the board is loaded. Raises Deposed."""
         mirror, keys = resources.mirror, resources.keys
-        while (mine := mirror.get(PAIRING, None)) is not None and mine.value.pending:
+        while (mine := pairing_of(mirror)) is not None and mine.value.pending:
             new = msgspec.structs.replace(mine.value, pending=False)
             old = Cursor(resources.now()) if mirror.cursor is None else mirror.cursor.value
             operations: list[Put] = []

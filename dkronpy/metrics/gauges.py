@@ -13,11 +13,9 @@ from prometheus_client.registry import Collector
 
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.metrics.job_metrics import JobRow, RunningRow
-from dkronpy.metrics.troubles import trouble_gauges
 from dkronpy.model.checks import Figure, figures
 from dkronpy.model.execution import Execution
 from dkronpy.model.member import Member
-from dkronpy.model.records import SourceReport, SourceState
 from dkronpy.planning.board import Board
 
 # ---- The latest results of checks, for Prometheus. The leader exports those it has seen since it became leader.
@@ -90,7 +88,7 @@ class CheckResults(Collector):
         return (status, times, values) if self._found else ()
 
 
-# ---- Gauges computed on each scrape: the leader's view of the cluster, the disk, certificates, the job directory.
+# ---- Gauges computed on each scrape: the leader's view of the cluster, the disk, certificates.
 
 
 class JobRows(Protocol):
@@ -159,8 +157,8 @@ class LeaderGauges(Collector):
 
 
 class ClusterGauges(Collector):
-    """The nodes, the pause, the alarms, the outages and the silences, exported only while `leading`. `offsets` returns
-    how many seconds each node's clock is ahead of this server's; `now` returns ns since the epoch."""
+    """The nodes and the pause, exported only while `leading`. `offsets` returns how many seconds each node's
+    clock is ahead of this server's; `now` returns ns since the epoch."""
 
     def __init__(
         self,
@@ -184,8 +182,8 @@ class ClusterGauges(Collector):
             state.add_metric((node.name, node.status.name.lower()), 1)
         yield state
         drained = {name: self._since(drain.value.since) for name, drain in self._mirror.drains.items()}
-        yield _labelled("dkron_node_drained_seconds", "How long the node has been drained.", "node", drained)
-        yield _labelled(
+        yield labelled("dkron_node_drained_seconds", "How long the node has been drained.", "node", drained)
+        yield labelled(
             "dkron_node_clock_offset_seconds",
             "How far the node's clock is ahead of the leader's; negative if it is behind.",
             "node",
@@ -194,12 +192,6 @@ class ClusterGauges(Collector):
         pause = self._mirror.pause
         paused = 0.0 if pause is None or not pause.value.holds else self._since(pause.value.since)
         yield GaugeMetricFamily("dkron_paused_seconds", "How long all scheduling has been paused.", value=paused)
-        alarms = {name: self._since(alarm.since) for name, alarm in self._mirror.open_alarms.items()}
-        yield _labelled("dkron_alarm_seconds", "How long the cluster has had this fault.", "alarm", alarms)
-        yield GaugeMetricFamily(
-            "dkron_jobs_in_outage", "Jobs that have failed and not worked since.", value=len(self._mirror.outages)
-        )
-        yield from trouble_gauges(self._mirror, self._nodes(), self._now())
 
     def _since(self, at: int) -> float:
         return max(self._now() - at, 0) / 1e9
@@ -230,7 +222,7 @@ class CertificateGauge(Collector):
         self._left = left
 
     def collect(self) -> Iterable[Metric]:
-        yield _labelled(
+        yield labelled(
             f"dkron_{self._port}_certificate_left_seconds",
             f"Time until the certificate of the {self._port.upper()} port, or the authority of its callers, expires.",
             "certificate",
@@ -238,26 +230,7 @@ class CertificateGauge(Collector):
         )
 
 
-class JobDirectoryGauges(Collector):
-    """The state of the server's job directory."""
-
-    def __init__(self, report: Callable[[], SourceReport]) -> None:
-        self._report = report
-
-    def collect(self) -> Iterable[Metric]:
-        report = self._report()
-        yield GaugeMetricFamily("dkron_source_jobs", "Jobs that the job directory defines.", value=len(report.jobs))
-        yield GaugeMetricFamily("dkron_source_problems", "Problems in the job directory.", value=len(report.problems))
-        yield GaugeMetricFamily(
-            "dkron_source_looked_at_timestamp_seconds",
-            "When the job directory was last read, since 1970.",
-            value=report.at / 1e9,
-        )
-        states = {name.value: float(name is report.state) for name in SourceState}
-        yield _labelled("dkron_source_state", "1 for the job directory's current state.", "state", states)
-
-
-def _labelled(name: str, meaning: str, label: str, values: Mapping[str, float]) -> GaugeMetricFamily:
+def labelled(name: str, meaning: str, label: str, values: Mapping[str, float]) -> GaugeMetricFamily:
     """Return a gauge with one label."""
     gauge = GaugeMetricFamily(name, meaning, labels=(label,))
     for key, value in values.items():

@@ -2,20 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 from typing import Final, TypeAlias
 
 from prometheus_client.core import GaugeMetricFamily
+from prometheus_client.registry import Collector
 
+from dkronpy.catalog.alarms import open_alarms
 from dkronpy.catalog.alert_kinds import SILENCES
 from dkronpy.catalog.chains import definition
 from dkronpy.catalog.job_names import state_of
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.silences import ActiveSilences
+from dkronpy.metrics.gauges import labelled
 from dkronpy.model.job import Job, JobState
 from dkronpy.model.member import Member
-from dkronpy.model.notification import Flapping, Outage, Urgency
+from dkronpy.model.outage import Flapping, Outage, Urgency
 from dkronpy.model.units import SECOND
 from dkronpy.planning.oncall.chains import is_urgent
 from dkronpy.planning.oncall.patterns import is_flap, with_outage
@@ -26,6 +29,29 @@ MAX_JOBS: Final = 5_000
 """The most jobs in trouble that are exported. Urgent ones come first, silenced ones last."""
 _Row: TypeAlias = tuple[Job, JobState, str]
 """A job, its state, and the id of its silence or an empty text."""
+
+
+class AlertGauges(Collector):
+    """The alarms, the outages and the silences, exported only while `leading`. `now` returns ns since the epoch."""
+
+    def __init__(
+        self, leading: Callable[[], bool], mirror: Mirror, nodes: Callable[[], Sequence[Member]], now: Callable[[], int]
+    ) -> None:
+        self._leading = leading
+        self._mirror = mirror
+        self._nodes = nodes
+        self._now = now
+
+    def collect(self) -> Iterator[GaugeMetricFamily]:
+        if not self._leading():
+            return
+        now = self._now()
+        alarms = {name: max(now - alarm.since, 0) / SECOND for name, alarm in open_alarms(self._mirror).items()}
+        yield labelled("dkron_alarm_seconds", "How long the cluster has had this fault.", "alarm", alarms)
+        yield GaugeMetricFamily(
+            "dkron_jobs_in_outage", "Jobs that have failed and not worked since.", value=len(self._mirror.outages)
+        )
+        yield from trouble_gauges(self._mirror, self._nodes(), now)
 
 
 def trouble_gauges(mirror: Mirror, nodes: Sequence[Member], now: int) -> Iterator[GaugeMetricFamily]:

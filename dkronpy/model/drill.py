@@ -8,7 +8,8 @@ from typing import Final
 import msgspec
 
 from dkronpy.model.job import Catchup, Job
-from dkronpy.model.notification import Notify
+from dkronpy.model.names import PROBE
+from dkronpy.model.outage import Notify
 from dkronpy.model.units import SECOND
 
 # ---- The course of a drill. Times in ns.
@@ -65,7 +66,6 @@ class Condition(msgspec.Struct, frozen=True, omit_defaults=True):
 # ---- The probe: a job that fires every second. Its definition also holds the strike, so that every server knows the
 # drill and no second one can begin.
 
-PROBE: Final = "dkron-drill"
 LEDGER: Final = "ledger"
 """The file in the probe's directory on each server to which its runs append."""
 PROBE_CONFIG: Final = {"shell": "true", "run_dir": "true", "command": f"echo $DKRON_FIRE_TIME >> ../{LEDGER}"}

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import fnmatch
+import functools
 import hashlib
 import re
 import unicodedata
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
 from dkronpy.model.fields import MAX_NAME, check_name
@@ -76,3 +78,17 @@ def told(mailto: str) -> dict[str, Any]:
         return {"notify": {"to": []}}
     addresses = [receiver for receiver in receivers if "@" in receiver]
     return {"owner_email": ", ".join(addresses), "notify": {"to": [OWNER]}} if addresses else {}
+
+
+def is_named(name: str, patterns: Sequence[str]) -> bool:
+    """Return whether one of the patterns fits the name. `*` stands for any text."""
+    return bool(patterns) and _compiled(tuple(patterns)).match(name) is not None
+
+
+@functools.lru_cache(maxsize=4096)
+def _compiled(patterns: tuple[str, ...]) -> re.Pattern[str]:
+    return re.compile("|".join(fnmatch.translate(one.replace("[", "[[]").replace("?", "[?]")) for one in patterns))
+
+
+PROBE: Final = "dkron-drill"
+"""The name of the job with which a drill counts runs. Its runs are not reported."""

@@ -6,16 +6,7 @@ from __future__ import annotations
 
 import msgspec
 
-from dkronpy.model.outage import OWNER as OWNER
-from dkronpy.model.outage import Escalation as Escalation
-from dkronpy.model.outage import Event as Event
-from dkronpy.model.outage import Flapping as Flapping
-from dkronpy.model.outage import Notify as Notify
-from dkronpy.model.outage import Occasion as Occasion
-from dkronpy.model.outage import Outage as Outage
-from dkronpy.model.outage import Problem as Problem
-from dkronpy.model.outage import Trend as Trend
-from dkronpy.model.outage import Urgency as Urgency
+from dkronpy.model.outage import Flapping, Occasion, Outage, Problem, Trend
 
 
 class Subject(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

@@ -86,17 +86,6 @@ class ClusterSettings(msgspec.Struct, frozen=True, gc=False, omit_defaults=True)
     by: str = ""
 
 
-class SourceRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
-    """The version of a job directory that is in force if several servers have the directory. `digest` identifies the
-    content, `newest` (ns) is when its files last changed. `since` (ns) and `by` say when, and from which server, it was
-    taken."""
-
-    digest: str
-    newest: int
-    since: int
-    by: str
-
-
 class Drain(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     """A drained node; `since` in ns."""
 
@@ -110,6 +99,10 @@ class Epoch(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     epoch: int
     node: str
     claimed: int
+
+
+LEASE: Final = 5.0
+"""Seconds without a renewal after which the lease has expired."""
 
 
 class Lease(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -151,13 +144,6 @@ class TriggerRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
     def origin(self) -> Origin:
         """The details that the run's executions record."""
         return Origin(self.by, self.since, self.type, self.description, self.data, self.parents)
-
-
-class FileMark(msgspec.Struct, frozen=True, gc=False):
-    """The number of the last trigger file that a server has carried out. A server numbers the files that it claims and
-    handles them in order, so all files up to this number are done."""
-
-    claim: int
 
 
 class KillRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
@@ -214,36 +200,6 @@ class RunRecord(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):
         if not self.env and self.origin is None:
             return self.executions
         return tuple(msgspec.structs.replace(e, env=self.env, origin=self.origin) for e in self.executions)
-
-
-# ---- A server's report about its job directory.
-
-
-class SourceState(StrEnum):
-    """The result of the last check of the directory."""
-
-    PENDING = "pending"
-    """It has not been read yet, or the store can't be written at the moment. The server tries again."""
-    APPLIED = "applied"
-    """The cluster's jobs match the directory, except for `problems`."""
-    REFUSED = "refused"
-    """The directory is invalid; `problems` say why. The cluster keeps its earlier jobs."""
-    OUTDATED = "outdated"
-    """Another server has a newer version of the same directory, which is in force. Send HUP to this server to use its
-    version."""
-
-
-class SourceReport(msgspec.Struct, frozen=True):
-    """`at` (ns) is the time of the last check. `jobs` are the names of the jobs that the directory defines."""
-
-    directory: str
-    state: SourceState = SourceState.PENDING
-    at: int = 0
-    digest: str = ""
-    files: tuple[str, ...] = ()
-    jobs: tuple[str, ...] = ()
-    problems: tuple[str, ...] = ()
-    warnings: tuple[str, ...] = ()
 
 
 # ---- Backfills: requests to run fires of the past, and their progress.

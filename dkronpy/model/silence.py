@@ -4,9 +4,6 @@ A maintenance window is a silence that recurs. Taking a failure is a silence tha
 
 from __future__ import annotations
 
-import fnmatch
-import functools
-import re
 from collections.abc import Container, Sequence
 from typing import Annotated, Final
 
@@ -16,6 +13,7 @@ from pydantic import AfterValidator, Field
 from dkronpy.model.calendar import Blackout, Blackouts
 from dkronpy.model.document import Document
 from dkronpy.model.fields import MAX_ENTRIES, Duration, Key, List, SpecError, Text, Time
+from dkronpy.model.names import is_named
 from dkronpy.model.units import HOUR, SECOND
 
 # ---- The record.
@@ -24,16 +22,6 @@ TAKEN_FOR: Final = 4 * HOUR
 """How long (ns) a failure stays taken, unless the person names a time."""
 
 Patterns = Annotated[List[Key], Field(max_length=MAX_ENTRIES)]
-
-
-def is_named(name: str, patterns: Sequence[str]) -> bool:
-    """Return whether one of the patterns fits the name. `*` stands for any text."""
-    return bool(patterns) and _compiled(tuple(patterns)).match(name) is not None
-
-
-@functools.lru_cache(maxsize=4096)
-def _compiled(patterns: tuple[str, ...]) -> re.Pattern[str]:
-    return re.compile("|".join(fnmatch.translate(one.replace("[", "[[]").replace("?", "[?]")) for one in patterns))
 
 
 class Silence(msgspec.Struct, frozen=True, gc=False, omit_defaults=True):

@@ -11,7 +11,7 @@ from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.job_names import ancestors_of, open_runs, state_of
 from dkronpy.catalog.migration_kinds import MOVES
 from dkronpy.catalog.mirror import Change
-from dkronpy.catalog.moves import moving_jobs, roots_of
+from dkronpy.catalog.moves import Moves, moving_jobs, roots_of
 from dkronpy.catalog.writing import JobError
 from dkronpy.model.job import Job
 from dkronpy.model.member import Member, with_limits
@@ -41,7 +41,7 @@ class Switcher:
     """Carries out the switches that people have asked for."""
 
     def __init__(self, catalog: Catalog, ask: Ask, members: Callable[[], Sequence[Member]]) -> None:
-        self._moves = catalog.moves
+        self._moves = Moves(catalog.store, catalog.mirror, catalog.now)
         self._mirror = catalog.mirror
         self._now = catalog.now
         self._ask = ask

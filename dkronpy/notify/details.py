@@ -10,11 +10,12 @@ from urllib.parse import quote
 from dkronpy.model.execution import OF_FIRES, Execution, Reason, State
 from dkronpy.model.explanation import advice, failure
 from dkronpy.model.job import Job
-from dkronpy.model.notification import Flapping, Problem, Trend
+from dkronpy.model.outage import Flapping, Problem, Trend
 from dkronpy.model.units import DAY, SECOND, parse_duration
 from dkronpy.notify.facts import Facts, JobFacts, Presence
-from dkronpy.notify.message import MAX_LINE, Link, Section, counted, plain, sentence
+from dkronpy.notify.message import Link, Section, counted, sentence
 from dkronpy.notify.one_job import Standing, describe, headline, remark
+from dkronpy.plain_text import MAX_LINE, plain
 from dkronpy.planning.missing_nodes import listed
 from dkronpy.schedule.wording import Clock, clock, span
 

@@ -8,8 +8,10 @@ from enum import Enum, auto
 import msgspec
 
 from dkronpy.model.execution import Execution, State
+from dkronpy.model.faults import HealthCheck, HealthChecks
 from dkronpy.model.job import Edit, Job
-from dkronpy.model.notification import Notification, Occasion, Problem, Subject
+from dkronpy.model.notification import Notification, Subject
+from dkronpy.model.outage import Occasion, Problem
 
 
 class Success(msgspec.Struct, frozen=True):
@@ -69,6 +71,13 @@ class JobFacts(msgspec.Struct, frozen=True):
     """The line of the first failed execution's output that says why it failed."""
     retry_cancelled: bool = False
     """Whether `run` has an attempt in place of its retry, which never started or was replaced by a newer run."""
+    check: HealthCheck | None = None
+    """For an alarm: the health check that has the words for its end."""
+
+    def with_check(self, checks: HealthChecks) -> JobFacts:
+        if self.subject.outage.of_job:
+            return self
+        return msgspec.structs.replace(self, check=checks.get(self.subject.name.partition("/")[0]))
 
     @property
     def failed(self) -> tuple[Execution, ...]:

@@ -3,69 +3,28 @@
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import Final
 
-from dkronpy.model.notification import Problem, title_of
+from dkronpy.model.faults import HealthCheck
+from dkronpy.model.notification import title_of
+from dkronpy.model.outage import Problem
 from dkronpy.model.units import SECOND
 from dkronpy.notify.details import NOTHING_TO_DO
 from dkronpy.notify.facts import Facts, JobFacts, Presence
 from dkronpy.notify.message import Section, sentence
 from dkronpy.schedule.wording import clock, span
 
-_REPAIRED: Final = {
-    "activity-log": "{of} writes its activity log again",
-    "certificates": "The certificates of {of} are in order again",
-    "channel": "No message waits for the channel {of} any more",
-    "channel/owner": "No message waits for owners of jobs any more",
-    "clock": "The clock of {of} is right again",
-    "configuration": "The configuration of {of} is valid again",
-    "disk": "The disk of {of} has room again",
-    "dkron": "No node runs Dkron any more",
-    "etcd": "{of} has no problem with the embedded store any more",
-    "fires": "The leader starts all jobs again",
-    "history": "The run history can be written again",
-    "host-zone": "The agent and the host of {of} have the same time zone again",
-    "job-dir": "The job directory of {of} is in force again",
-    "missing": "{of} has all that jobs and channels need",
-    "node": "{of} is back",
-    "node-clock": "The clock of {of} agrees with the leader's again",
-    "pause": "Scheduling is no longer paused",
-    "runner": "{of} can start jobs again",
-    "runner-died": "The runner of {of} has not died again",
-    "scheduling": "Jobs start again",
-    "server": "The server {of} can reach the store again",
-    "standby/link": "The cluster and its standby work together again",
-    "standby/missing": "The standby no longer lacks anything that jobs need",
-    "standby/takeover": "The takeover by the standby is complete",
-    "starts": "{of} no longer fails to start runs",
-    "store": "All members of the store work again",
-    "switch": "No job is stuck between two schedulers any more",
-    "trigger-files": "{of} handles trigger files again",
-    "twice": "No job is seen to run twice any more",
-    "unreachable": "{of} can be reached again",
-    "untagged": "It is settled where jobs without tags run",
-    "zone": "{of} has the cluster's time zone",
-}
-"""What holds when an alarm has ended, by its name or its kind. `of` is the part of the name after the slash; an alarm
-without one is about several nodes."""
-
 
 class Unrepaired(StrEnum):
-    """The last text of an alarm that ends although its fault may not be repaired."""
+    """The last text of an alarm that ends because its node is gone."""
 
     REMOVED = "{of} is no longer a member of the cluster."
     DRAINED = "{of} is drained, so the cluster no longer waits for it."
     GONE = "{of} is gone, and its alarm {name} with it."
     LONG_GONE = "{of} has been gone for an hour, and its alarm {name} with it."
-    UNPAIRED = "This cluster is no longer one of a pair."
-    TAKEN_OVER = "The standby has taken over, which ends the alarm {name}."
-
-    def text(self, alarm: str) -> str:
-        """Return the text for the alarm of this name."""
-        return _filled(self, alarm)
 
 
-def _filled(template: str, alarm: str) -> str:
+def end_text(template: str, alarm: str) -> str:
+    """Return a text for the end of the alarm with this name."""
     return template.format(name=alarm, of=alarm.partition("/")[2] or "each of these nodes")
 
 
@@ -78,8 +37,9 @@ def fault_title(fault: JobFacts) -> str:
         return title_of(outage.title, outage.detail).rstrip(".") or name
     if fault.presence is Presence.AWAY:
         return f"{outage.node} was back, but is away again"
-    repaired = _REPAIRED.get(name) or _REPAIRED.get(name.partition("/")[0], "The alarm {name} has ended")
-    return _filled(repaired, name) if "/" in name else sentence(_filled(repaired, name)).rstrip(".")
+    check = _check_of(fault)
+    repaired = check.repaired_of.get(name.partition("/")[2], check.repaired)
+    return end_text(repaired, name) if "/" in name else sentence(end_text(repaired, name)).rstrip(".")
 
 
 def is_well(fault: JobFacts) -> bool:
@@ -113,4 +73,10 @@ def _is_back(fault: JobFacts) -> bool:
 
 def _is_repaired(fault: JobFacts) -> bool:
     name, outage = fault.subject.name, fault.subject.outage
-    return outage.ended > 0 and all(outage.detail != end.text(name) for end in Unrepaired)
+    other_ends = (*Unrepaired, *_check_of(fault).other_ends)
+    return outage.ended > 0 and all(outage.detail != end_text(end, name) for end in other_ends)
+
+
+def _check_of(fault: JobFacts) -> HealthCheck:
+    """Another release may have raised an alarm for which this one has no check."""
+    return fault.check or HealthCheck(name=fault.subject.name)

@@ -18,11 +18,14 @@ from dkronpy.history.contract import History, HistoryError, Query
 from dkronpy.model.common_cause import EXAMINED, error_line
 from dkronpy.model.execution import Execution, State, parse_execution_id
 from dkronpy.model.explanation import REPLACED, ending_signal
+from dkronpy.model.faults import HealthChecks
 from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.member import Member
-from dkronpy.model.notification import Notification, Occasion, Outage, Problem, Subject
+from dkronpy.model.notification import Notification, Subject
+from dkronpy.model.outage import Occasion, Outage, Problem
 from dkronpy.notify.facts import Facts, JobChange, JobFacts, Presence, Success
-from dkronpy.notify.message import last_lines, one_line
+from dkronpy.notify.message import last_lines
+from dkronpy.plain_text import one_line
 from dkronpy.planning.exclusions import Exclusions
 from dkronpy.planning.fires import readable_schedule
 from dkronpy.planning.run import Run
@@ -138,12 +141,14 @@ class Gatherer:
         members: Callable[[], Sequence[Member]],
         edits: Callable[[str], Awaitable[Sequence[Edit]]],
         take_path: Callable[[str, int, str], Awaitable[str]],
+        checks: HealthChecks,
     ) -> None:
         self._mirror = mirror
         self._history = history
         self._members = members
         self._edits = edits
         self._take_path = take_path
+        self._checks = checks
 
     async def gather(self, notification: Notification, now: int, public_url: str, *, separate: bool = False) -> Facts:
         """Return the facts for a notification. Those that can't be read in time are missing. With `separate`, each
@@ -151,7 +156,8 @@ class Gatherer:
         members, silences = self._members(), ActiveSilences(self._mirror.table(SILENCES), now)
         exclusions = Exclusions({name: stored.value for name, stored in self._mirror.calendars.items()})
         jobs = [
-            self._with_memory(current(subject, self._mirror, members, silences)) for subject in notification.subjects
+            self._with_memory(current(subject, self._mirror, members, silences).with_check(self._checks))
+            for subject in notification.subjects
         ]
         order = sorted(range(len(jobs)), key=lambda index: _rank(jobs[index]))
         for index in order if separate else order[:DETAILED]:

@@ -15,7 +15,7 @@ import msgspec
 from dkronpy import __version__
 from dkronpy.net.proxies import PROXY_ERRORS, by_proxy, proxy_problem
 from dkronpy.net.requests import LONGEST_HEADER, as_written
-from dkronpy.notify.message import one_line
+from dkronpy.plain_text import one_line
 from dkronpy.tls.outgoing import https_context
 
 # ---- The error of everything that sends messages.

@@ -27,7 +27,8 @@ from dkronpy.model.units import SECOND
 from dkronpy.net.hosts import join_host_port
 from dkronpy.notify.facts import topic
 from dkronpy.notify.http import NotSent, Undeliverable, quoted
-from dkronpy.notify.message import Message, as_html, as_text, one_line
+from dkronpy.notify.message import Message, as_html, as_text
+from dkronpy.plain_text import one_line
 from dkronpy.tls.outgoing import default_context
 
 if TYPE_CHECKING:

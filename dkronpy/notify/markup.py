@@ -10,7 +10,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from dkronpy.notify.message import MAX_TEXT, Link, Message, Section, harmless, one_line, plain
+from dkronpy.notify.message import MAX_TEXT, Link, Message, Section, harmless
+from dkronpy.plain_text import one_line, plain
 
 _MENTION: Final = re.compile(
     r"<(?=!(?:channel|here|all|everyone|group|subteam)\b|@[\w!&])"

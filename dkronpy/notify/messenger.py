@@ -12,7 +12,8 @@ from dkronpy.catalog.secrets import Unusable
 from dkronpy.config import Settings
 from dkronpy.model.channel import Channel, ChannelRecord
 from dkronpy.model.channel_kinds import KINDS
-from dkronpy.model.notification import OWNER, Notification
+from dkronpy.model.notification import Notification
+from dkronpy.model.outage import OWNER
 from dkronpy.model.units import SECOND
 from dkronpy.notify.gathering import Gatherer
 from dkronpy.notify.http import NotSent, Refused, Undeliverable

@@ -6,9 +6,8 @@ from enum import Enum
 from typing import Final, NamedTuple
 
 from dkronpy.model.execution import State
-from dkronpy.model.explanation import VERBS, why
-from dkronpy.model.explanation import failure as failure  # the reports import it from here
-from dkronpy.model.notification import Flapping, Occasion, Problem, Trend
+from dkronpy.model.explanation import VERBS, failure, why
+from dkronpy.model.outage import Flapping, Occasion, Problem, Trend
 from dkronpy.notify.facts import Facts, JobFacts, Presence
 from dkronpy.notify.message import counted
 from dkronpy.schedule.wording import day, span

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from dkronpy.model.notification import Problem
+from dkronpy.model.outage import Problem
 from dkronpy.notify.details import (
     NOT_REPEATED,
     commands,
@@ -19,8 +19,9 @@ from dkronpy.notify.details import (
 )
 from dkronpy.notify.facts import Facts, JobFacts, Presence
 from dkronpy.notify.faults import fault_details, fault_title, is_well
-from dkronpy.notify.message import Link, Section, counted, one_line
+from dkronpy.notify.message import Link, Section, counted
 from dkronpy.notify.one_job import Standing, describe, headline, remark
+from dkronpy.plain_text import one_line
 from dkronpy.schedule.wording import clock
 
 MAX_LISTED: Final = 50

@@ -8,7 +8,8 @@ from typing import Final, TypeVar
 
 from msgspec.structs import replace
 
-from dkronpy.notify.message import MAX_TEXT, Message, Section, one_line
+from dkronpy.notify.message import MAX_TEXT, Message, Section
+from dkronpy.plain_text import one_line
 
 _Body = TypeVar("_Body")
 

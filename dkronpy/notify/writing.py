@@ -8,7 +8,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from dkronpy.model.execution import Execution
-from dkronpy.model.notification import OWNER, Flapping, Occasion, Problem, Trend
+from dkronpy.model.outage import OWNER, Flapping, Occasion, Problem, Trend
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import SECOND
 from dkronpy.notify.details import details, job_url, notes

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dkronpy.model.access import Access, Need, Refusal, Role, fits
 from dkronpy.model.job import Job
 from dkronpy.model.member import Member, value_of
-from dkronpy.model.notification import OWNER
+from dkronpy.model.outage import OWNER
 
 Attracted = Callable[[Job], Iterable[str]]
 """Returns the channels that hear of a job because of what it says about itself, such as its owner."""

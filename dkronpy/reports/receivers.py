@@ -12,14 +12,14 @@ from typing import Final, TypeVar
 from urllib.parse import quote, urlencode, urlsplit
 
 from dkronpy.config import Settings
-from dkronpy.model.drill import PROBE
 from dkronpy.model.execution import Execution
 from dkronpy.model.job import Job
+from dkronpy.model.names import PROBE
 from dkronpy.notify.http import NotSent, Undeliverable
 from dkronpy.notify.http import send as request
 from dkronpy.notify.mail import Mailer, addresses, envelope, sender_of, server_of
 from dkronpy.notify.markup import for_slack, without_mentions
-from dkronpy.notify.message import plain
+from dkronpy.plain_text import plain
 from dkronpy.reports.report import Report
 from dkronpy.reports.template import parse
 

@@ -18,9 +18,9 @@ from dkronpy.catalog.output_feed import OutputFeed
 from dkronpy.config import Settings
 from dkronpy.history.contract import History, HistoryError, StoredOutput
 from dkronpy.leader.resources import Term, TermTask
-from dkronpy.model.drill import PROBE
 from dkronpy.model.execution import Execution, OutputChunk, State
 from dkronpy.model.job import Job
+from dkronpy.model.names import PROBE
 from dkronpy.model.order import Key, Started
 from dkronpy.planning.board import Board
 from dkronpy.planning.run import Run

@@ -13,7 +13,6 @@ from msgspec.structs import replace
 from dkronpy.api.access import ANONYMOUS
 from dkronpy.catalog.alert_kinds import CHANNELS
 from dkronpy.catalog.channels import Channels
-from dkronpy.catalog.dashboard_kinds import VIEWS
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.kinds import AnyKind, Standby
@@ -31,6 +30,9 @@ AT_ONCE: Final = 32
 """Records that are written at the same time."""
 PAGE: Final = 10_000
 """Records in a bulletin. A response that takes too long counts as silence."""
+
+_NEWER_KINDS: Final = frozenset({"backfills", "roles", "views", "deletions"})
+"""The kinds that release 0.3.0 does not send."""
 
 _UNREADABLE: Final = "this release can't read {}: upgrade this cluster"
 _TOO_LARGE: Final = "this cluster's store can't hold {}: make it smaller"
@@ -57,8 +59,6 @@ class Copier(Writer):
         """The states of the other cluster that the leader has yet to write, by job. Nobody else writes states."""
         self._of_old_release = False
         self._kinds = shared_kinds(mirror.keys)
-        self._newer_kinds = (mirror.keys.backfill, mirror.keys.role, mirror.keys.of(VIEWS), mirror.keys.of(DELETIONS))
-        """The kinds that release 0.3.0 does not send."""
         self._owners = {CHANNELS.name: Channels.owner, mirror.keys.secret.name: JobSecrets.owner}
         self.revision = 0
         """The revision of the other store after which changes are needed; 0 if all records are."""
@@ -158,7 +158,7 @@ class Copier(Writer):
     def _stays(self, kind: AnyKind, key: str, old: Any, new: Any) -> bool:
         """Whether what this cluster has (`old`) counts over what the other one has (`new`). None is no record."""
         keys = self._keys
-        if self._of_old_release and kind in self._newer_kinds:
+        if self._of_old_release and kind.name in _NEWER_KINDS:
             return True
         if kind.life_cycle.standby is Standby.TWO_WAY:
             if new is None:

@@ -10,6 +10,7 @@ from typing import Final
 
 from dkronpy.catalog.catalog import Catalog
 from dkronpy.catalog.mirror import Versioned
+from dkronpy.catalog.standby import Pairings, pairing_of
 from dkronpy.catalog.writing import JobError
 from dkronpy.config import Settings
 from dkronpy.election.claims import Deposed
@@ -39,6 +40,7 @@ class Liaison:
         self,
         settings: Settings,
         catalog: Catalog,
+        pairings: Pairings,
         copier: Copier,
         nodes: Callable[[], Sequence[Member]],
         leading: Callable[[], bool],
@@ -47,6 +49,7 @@ class Liaison:
         self._settings = settings
         self._catalog = catalog
         self._mirror = catalog.mirror
+        self._pairings = pairings
         self._copier = copier
         self.from_other = FromOther(copier.states)
         """What the leader has yet to write."""
@@ -71,8 +74,8 @@ class Liaison:
             return
         new = mirror.cursor is None and all(job.value.source for job in mirror.jobs.values())
         try:
-            await self._catalog.pairings.begin(standby=new)
-            if (mine := mirror.pairing) is not None and not mine.value.dormant:
+            await self._pairings.begin(standby=new)
+            if (mine := pairing_of(mirror)) is not None and not mine.value.dormant:
                 await self._exchange(mine)
         except StoreError as error:
             raise Deposed(f"can't record whether this cluster stands by: {error}") from error
@@ -80,7 +83,7 @@ class Liaison:
     async def run(self) -> None:
         """Keep in touch while this server leads, until cancelled."""
         while True:
-            mine, complete = self._mirror.pairing, True
+            mine, complete = pairing_of(self._mirror), True
             if mine is None or not self._leading():
                 self._start_over()
                 self.from_other.states.clear()  # another leader may write newer ones
@@ -112,7 +115,7 @@ class Liaison:
             self._copier.revision = 0
             new = rules.unanswered(mine, answer, self._silence.lasted, self._settings.standby_after, now())
         elif gives_way(mine, answer.stance):
-            await self._catalog.pairings.meet(answer.stance)
+            await self._pairings.meet(answer.stance)
             return True
         elif not rules.wants_copy(mine, answer.stance):
             if not mine.standby and answer.stance.other == mine.id:
@@ -123,7 +126,7 @@ class Liaison:
         else:
             missing = (*copied.missing, *self._review())
             new = rules.answered(mine, answer, copied._replace(missing=missing), now())
-        if not await self._catalog.pairings.replace(stored, new):
+        if not await self._pairings.replace(stored, new):
             return False
         if bool(new.trouble) != bool(mine.trouble):
             log.warning("standby: %s", new.trouble or "the two clusters are in touch again")

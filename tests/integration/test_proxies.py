@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from dkronpy.agent.watchdog.watchdog import call_monitor
+from dkronpy.agent.watchdog.heartbeat import call_monitor
 from dkronpy.api.sign_in import provider
 from dkronpy.model.execution import State
 from dkronpy.notify.http import NotSent, send
@@ -61,7 +61,7 @@ async def sign_in(url: str) -> None:
 async def heartbeat(url: str) -> None:
     asked: asyncio.Queue[None] = asyncio.Queue()
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("dkronpy.agent.watchdog.watchdog.HEARTBEAT_INTERVAL", 0)
+        patch.setattr("dkronpy.agent.watchdog.heartbeat.HEARTBEAT_INTERVAL", 0)
         task = asyncio.create_task(call_monitor(url, lambda: asked.put_nowait(None) or True))
         for _ in range(2):  # before and after a call
             await asked.get()

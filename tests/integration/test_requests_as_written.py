@@ -5,7 +5,7 @@ from __future__ import annotations
 import aiohttp
 import pytest
 
-from dkronpy.agent.watchdog.watchdog import _call
+from dkronpy.agent.watchdog.heartbeat import _call
 from dkronpy.model.execution import State
 from dkronpy.notify.http import send
 from tests.integration.runner.test_http_failures import get, redirect

@@ -14,11 +14,16 @@ from typing import Any
 import msgspec
 
 from dkronpy.agent.features import FEATURE_KINDS
+from dkronpy.catalog.alarms import Alarms
 from dkronpy.catalog.catalog import Catalog
+from dkronpy.catalog.channels import Channels
 from dkronpy.catalog.keys import Keys
 from dkronpy.catalog.mirror import Mirror
+from dkronpy.catalog.moves import MoveWriteHooks
+from dkronpy.catalog.saved_views import SavedViews
 from dkronpy.catalog.secrets import Sealing
-from dkronpy.catalog.standby import bulletin
+from dkronpy.catalog.silences import Silences
+from dkronpy.catalog.standby import DeletionMarks, Pairings, bulletin, pairing_of
 from dkronpy.config import Settings
 from dkronpy.election.claims import claim
 from dkronpy.leader.alert_task import AlertTask
@@ -105,7 +110,20 @@ class Region:
         self.store, self.history, self.keys = MemoryStore(), MemoryHistory(), Keys("dkron", FEATURE_KINDS)
         self.mirror = Mirror(self.store, self.keys)
         self._sealing = Sealing(lambda: [b"k" * 32])
-        self.catalog = Catalog(self.store, self.mirror, self.history, time.time_ns, self._sealing)
+        self.catalog = Catalog(
+            self.store,
+            self.mirror,
+            self.history,
+            time.time_ns,
+            self._sealing,
+            hooks=[DeletionMarks(), MoveWriteHooks()],
+        )
+        writing = self.store, self.mirror, time.time_ns
+        self.pairings = Pairings(*writing)
+        self.channels = Channels(*writing, self._sealing, self.catalog.hooks)
+        self.silences = Silences(*writing, self.catalog.links)
+        self.alarms = Alarms(*writing)
+        self.views = SavedViews(*writing, self.catalog.hooks)
         self._node = Node(outside)
         self.partner: Region | None = None
         self.reachable = True
@@ -113,16 +131,16 @@ class Region:
 
     async def exchange(self, inquiry: Inquiry) -> Bulletin | Setback:
         """Answer the other cluster, as the API does."""
-        if self._server is None or not self.reachable or self.mirror.pairing is None:
+        if self._server is None or not self.reachable or pairing_of(self.mirror) is None:
             return Setback("no answer", silent=True)
-        await self.catalog.pairings.meet(inquiry.stance)
-        answer = bulletin(self.mirror, self.mirror.pairing.value, inquiry, time.time_ns())
+        await self.pairings.meet(inquiry.stance)
+        answer = bulletin(self.mirror, pairing_of(self.mirror).value, inquiry, time.time_ns())
         return msgspec.convert(msgspec.json.decode(msgspec.json.encode(answer)), Bulletin)
 
     async def promote(self) -> None:
-        await self.catalog.pairings.ask(Promotion("ann"))
+        await self.pairings.ask(Promotion("ann"))
         async with asyncio.timeout(25):
-            await self.catalog.pairings.until(lambda mine: not mine.dormant)
+            await self.pairings.until(lambda mine: not mine.dormant)
 
     def start(self) -> None:
         self._server = asyncio.create_task(self._serve())
@@ -139,7 +157,7 @@ class Region:
         other = [] if self.partner is None else ["http://other.example"]
         settings = Settings(server=True, standby_of=other, notify_after="50s")
         copier = Copier(self.store, self.mirror, time.time_ns, self._sealing)
-        liaison = Liaison(settings, self.catalog, copier, lambda: NODES, lambda: True)
+        liaison = Liaison(settings, self.catalog, self.pairings, copier, lambda: NODES, lambda: True)
         if self.partner is not None:
             liaison._partner = self.partner
         epoch = await claim(self.store, self.keys, "s1", time.time_ns)
@@ -201,7 +219,7 @@ async def pair(outside: Outside) -> AsyncGenerator[tuple[Region, Region]]:
     """Yield a cluster that schedules, and its standby."""
     async with region(outside) as east, region(outside) as west:
         east.partner, west.partner = west, east
-        await east.catalog.pairings.begin(standby=False)
+        await east.pairings.begin(standby=False)
         east.start()
         west.start()
         yield east, west

@@ -15,7 +15,7 @@ from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.catalog.alert_kinds import CHANNELS, SILENCES
 from dkronpy.catalog.keys import Keys
 from dkronpy.catalog.kinds import Standby
-from dkronpy.catalog.standby import shared_kinds, shared_records
+from dkronpy.catalog.standby import pairing_of, shared_kinds, shared_records
 from dkronpy.catalog.standby_kinds import DELETIONS
 from dkronpy.model.access import Level, Role
 from dkronpy.model.dependency import Dependency, Parent
@@ -68,11 +68,11 @@ async def act(at: Region, minute: int) -> None:
             outside.failing = {"mended", "broken", "taken", "deleted", "disabled", "silenced", "slow-bad", "cleared"}
             outside.takes = {"slow-bad": 150, "slow-good": 150, "left": 150, "once": 150, "past": 70, "stuck": 400}
             for name in ("ops", "old"):
-                await catalog.channels.put(name, OPS | {"default": name == "ops"}, by="ann")
+                await at.channels.put(name, OPS | {"default": name == "ops"}, by="ann")
             await catalog.secrets.put("old", "swordfish", None, by="ann")
             for name in ("old", "red"):
                 await catalog.roles.put(Role(name, Level.VIEWER, jobs=(f"{name}-*",)), by="ann")
-            await catalog.views.put("old view", "#/jobs", by="ann")
+            await at.views.put("old view", "#/jobs", by="ann")
             await catalog.groups.define("old", 2, "", by="ann")
             for name in ("mended", "taken", "deleted", "disabled", "silenced", "red-flaps"):
                 await add(at, name, "0 * * * * *")
@@ -83,12 +83,12 @@ async def act(at: Region, minute: int) -> None:
             await add(at, "once", ephemeral=True)
             await add(at, "child", "", parent_job="left")
             await add(at, "both", "", depends_on=Dependency((Parent("left"), Parent("right"))))
-            await catalog.silences.create(SilenceSpec(("silenced",), duration=7 * MINUTE), by="ann")
+            await at.silences.create(SilenceSpec(("silenced",), duration=7 * MINUTE), by="ann")
         case 1:
             await run(at, "cleared")
             outside.failing ^= {"red-flaps"}
         case 2:
-            await catalog.silences.take("taken", TakeSpec(), by="bob")
+            await at.silences.take("taken", TakeSpec(), by="bob")
             await run(at, "slow-bad", "slow-good", "left", "once", "stuck")
             outside.failing |= {"brief"}
             await run(at, "brief")
@@ -106,13 +106,13 @@ async def act(at: Region, minute: int) -> None:
             await catalog.jobs.change("disabled", lambda job: msgspec.structs.replace(job, disabled=True), by="ann")
             await catalog.requests.clear("cleared", by="ann")
         case 6:
-            await catalog.channels.delete("old", by="ann")
+            await at.channels.delete("old", by="ann")
             await catalog.secrets.delete("old", by="ann", sees=lambda _: True)
             await catalog.roles.delete("old", by="ann")
-            await catalog.views.delete("old view", by="ann")
+            await at.views.delete("old view", by="ann")
             await catalog.groups.undefine("old", by="ann")
             await catalog.secrets.put("new", "marlin", None, by="ann")
-            await catalog.views.put("new view", "#/nodes", by="ann")
+            await at.views.put("new view", "#/nodes", by="ann")
         case 8:
             outside.failing -= {"slow-bad"}
             await run(at, "slow-bad")
@@ -260,19 +260,19 @@ def state(at: Region, job: str) -> JobState:
 @on_virtual_clocks
 async def test_a_takeover_knows_what_is_broken_who_has_it_and_who_was_not_told_yet() -> None:
     async with pair(outside := Outside({"taken", "brief"})) as (east, west):
-        await east.catalog.channels.put("ops", OPS, by="ann")
+        await east.channels.put("ops", OPS, by="ann")
         for name in outside.failing:
             await add(east, name)
         await run(east, "taken")
         await asyncio.sleep(60)
-        id, _ = await east.catalog.silences.take("taken", TakeSpec(), by="bob")
+        id, _ = await east.silences.take("taken", TakeSpec(), by="bob")
         await asyncio.sleep(2)
         for _ in range(2):
             await run(east, "brief")
             await asyncio.sleep(3)
             outside.failing.clear()
         await east.kill()
-        await west.catalog.alarms.begin("standby/link", Alarm("It does not answer.", time.time_ns(), "s1"))
+        await west.alarms.begin("standby/link", Alarm("It does not answer.", time.time_ns(), "s1"))
         await asyncio.sleep(120)
         assert told(outside) == ["taken fails", "standby/link fails"]
 
@@ -299,7 +299,7 @@ async def test_a_takeover_knows_what_is_broken_who_has_it_and_who_was_not_told_y
 @on_virtual_clocks
 async def test_a_run_that_ends_in_a_standby_counts_once_if_the_other_cluster_dies(absorbed: bool) -> None:
     async with pair(outside := Outside({"slow"}, {"slow": 30})) as (east, west):
-        await east.catalog.channels.put("ops", OPS, by="ann")
+        await east.channels.put("ops", OPS, by="ann")
         await add(east, "slow")
         await run(east, "slow")
         await asyncio.sleep(5)
@@ -358,13 +358,13 @@ async def test_a_backfill_that_is_cancelled_on_the_standby_stops_in_the_other_cl
 async def test_what_is_deleted_on_the_standby_is_gone_after_a_switch_and_back(after_switch: bool) -> None:
     """After a switch, the standby has the originals and not the copies."""
     async with pair(Outside()) as (first, second):
-        await first.catalog.channels.put("ops", OPS, by="ann")
+        await first.channels.put("ops", OPS, by="ann")
         await first.catalog.secrets.put("db", "swordfish", None, by="ann")
         await asyncio.sleep(5)
         if after_switch:
             await second.promote()
             first, second = second, first
-        await second.catalog.channels.delete("ops", by="ann")
+        await second.channels.delete("ops", by="ann")
         await second.catalog.secrets.delete("db", by="ann", sees=lambda _: True)
         await asyncio.sleep(5)
         assert ([*first.mirror.table(CHANNELS)], [*first.mirror.secrets]) == (["ops"], ["db"])
@@ -372,4 +372,8 @@ async def test_what_is_deleted_on_the_standby_is_gone_after_a_switch_and_back(af
             await one.promote()
             await asyncio.sleep(5)
         for one in (first, second):
-            assert (one.mirror.table(CHANNELS), one.mirror.secrets, one.mirror.pairing.value.missing) == ({}, {}, ())
+            assert (one.mirror.table(CHANNELS), one.mirror.secrets, pairing_of(one.mirror).value.missing) == (
+                {},
+                {},
+                (),
+            )

@@ -18,8 +18,8 @@ import msgspec
 import uvloop
 from aiohttp import web
 
-from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.api.app import application, build
+from dkronpy.agent.features import FEATURE_KINDS, FEATURES
+from dkronpy.api.app import application
 from dkronpy.api.context import Services
 from dkronpy.api.definitions import checked_job
 from dkronpy.api.job_json import JobJson
@@ -29,22 +29,30 @@ from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.secrets import Sealing
 from dkronpy.config import Settings
+from dkronpy.dsari.model import SourceReport
+from dkronpy.features.alerts.feature import AlertsFeature
+from dkronpy.features.dashboard.feature import DashboardFeature
+from dkronpy.features.drill.feature import DrillFeature
+from dkronpy.features.dsari.feature import DsariFeature
+from dkronpy.features.feature import Host
+from dkronpy.features.migration.feature import MigrationFeature
+from dkronpy.features.standby.feature import StandbyFeature
 from dkronpy.gossip.gossip import KeyReport
 from dkronpy.history.contract import History
 from dkronpy.history.sqlite.history import SqliteHistory
-from dkronpy.importing.crontab_pasted import read_pasted
 from dkronpy.metrics import Metrics
 from dkronpy.model.drill import Condition, Strike
 from dkronpy.model.execution import Execution, OutputChunk, State
 from dkronpy.model.job import JobState
 from dkronpy.model.member import Member, Peer, PeerState
 from dkronpy.model.notification import Notification
-from dkronpy.model.records import RunRecord, SourceReport
+from dkronpy.model.records import RunRecord
 from dkronpy.notify.http import NotSent
 from dkronpy.replication.advice import ClusterView
 from dkronpy.replication.files import Membership
 from dkronpy.store.contract import Delete, Operation, Put, Store
 from dkronpy.store.embedded.store import SqliteStore
+from tests.support.host import fake_host
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryStore
 
@@ -217,7 +225,8 @@ async def api_node(
     ended = history or MemoryHistory()
     await kept.open()
     await ended.open()
-    keys = Keys("dkron", FEATURE_KINDS)
+    classes = FEATURES if features else []
+    keys = Keys("dkron", FEATURE_KINDS if features else ())
     mirror = Mirror(kept, keys)
     config = Settings.model_validate({"server": True, "node_name": NODE, "data_dir": directory, **settings})
     cluster = FakeCluster(config.node_name)
@@ -227,12 +236,12 @@ async def api_node(
     def now() -> int:
         return time.time_ns() if node.now is None else node.now
 
-    catalog = Catalog(kept, mirror, ended, now, Sealing(lambda: node.store_keys), archive)
+    write_hooks = [hooks for feature in classes for hooks in feature.write_hooks]
+    catalog = Catalog(kept, mirror, ended, now, Sealing(lambda: node.store_keys), archive, write_hooks)
     services = Services(
         settings=lambda: node.settings,
         mirror=mirror,
         catalog=catalog,
-        messenger=messenger,
         history=ended,
         cluster=cluster,
         metrics=Metrics(),
@@ -240,14 +249,7 @@ async def api_node(
         faults=lambda: node.faults,
         warnings=lambda: node.warnings,
         stale_since=lambda: None if mirror.healthy else SEEN,
-        sources=lambda: node.sources,
-        ask_server=cluster.ask,
-        refresh_comparisons=cluster.refresh,
-        read_crontab=read_pasted,
     )
-    # Not `catalog.run`: its periodic writes would change the store at times that tests can't foresee.
-    running = [asyncio.create_task(mirror.run()), asyncio.create_task(catalog.auditor.run())]
-    await mirror.loaded.wait()
     node = ApiNode(
         app=web.Application(),
         store=kept,
@@ -260,7 +262,25 @@ async def api_node(
         faults=faults,
         messenger=messenger,
     )
-    node.app = (build if features else application)(services, JobJson(mirror, now))
+    host = fake_host(
+        settings=services.settings,
+        store=kept,
+        mirror=mirror,
+        catalog=catalog,
+        history=ended,
+        metrics=Metrics(),
+        now=now,
+        local_now=now,
+        leading=lambda: False,
+    )
+    built = host.build(classes)
+    if features:
+        _connect(node, host)
+    # Not `catalog.run`: its periodic writes would change the store at times that tests can't foresee.
+    running = [asyncio.create_task(mirror.run()), asyncio.create_task(catalog.auditor.run())]
+    await mirror.loaded.wait()
+    api_hooks = [hooks for feature in built for hooks in feature.api_hooks]
+    node.app = application(services, JobJson(mirror, now), api_hooks, [feature.routes for feature in built])
     try:
         yield node
     finally:
@@ -269,6 +289,19 @@ async def api_node(
         await asyncio.wait(running)
         await ended.close()
         await kept.close()
+
+
+def _connect(node: ApiNode, host: Host) -> None:
+    """Give the node the features' writers, and give the features the node's stand-ins for the outside."""
+    alerts, migration = host.feature(AlertsFeature), host.feature(MigrationFeature)
+    node.channels, node.silences, node.alarms = alerts.channels, alerts.silences, alerts.alarms
+    node.moves, node.comparisons = migration.moves, migration.comparisons
+    node.pairings = host.feature(StandbyFeature).pairings
+    node.views = host.feature(DashboardFeature).views
+    alerts.messenger = node.messenger
+    migration.mover.refresh = node.cluster.refresh
+    host.feature(DsariFeature).sources = lambda: node.sources
+    host.feature(DrillFeature).drilled.ask = node.cluster.ask
 
 
 GROUP = 1_795_000_000_000_000_000

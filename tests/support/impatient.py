@@ -9,8 +9,18 @@ from types import ModuleType
 from typing import Final
 
 from dkronpy.agent import status
-from dkronpy.agent.watchdog import alarms, inquiry, node_faults, overdue_fires, standstill, watchdog
+from dkronpy.agent.watchdog import (
+    alarms,
+    cluster_faults,
+    heartbeat,
+    inquiry,
+    node_faults,
+    overdue_fires,
+    standstill,
+    watchdog,
+)
 from dkronpy.cli.main import main
+from dkronpy.features.standby import health as standby_health
 from dkronpy.leader import leader
 from dkronpy.planning.board import Board
 from dkronpy.planning.rounds import alarms as alarm_rounds
@@ -21,7 +31,10 @@ from tests.support.held_back import hold_back
 LASTING: Final = 10.0
 """Seconds after which a standstill is reported. A change of leader takes less, too."""
 WAITS: Final[dict[ModuleType, dict[str, float]]] = {
-    alarms: {"OVER": 2.0, "LASTING": 3.0, "HISTORY_AWAY": 3.0},
+    alarms: {"OVER": 2.0},
+    cluster_faults: {"LASTING": 3.0, "HISTORY_AWAY": 3.0},
+    heartbeat: {"HEARTBEAT_INTERVAL": 0.5, "SOON": 0.1},
+    standby_health: {"LASTING": 3.0},
     inquiry: {"ROUND": 1.0, "TRIES": 30},  # gossip must notice a dead node first
     monitored: {"ROLL_CALL": 1.0},
     node_faults: {"CAUSE_KNOWN": 3.0},
@@ -30,8 +43,6 @@ WAITS: Final[dict[ModuleType, dict[str, float]]] = {
     status: {"DISK_INTERVAL": 0.5},
     standstill: {"LASTING": LASTING, "OBJECTION": 5.0, "TAKE_OVER": 60.0, "AGAIN": 2.0, "OVER": 2.0},
     watchdog: {
-        "HEARTBEAT_INTERVAL": 0.5,
-        "SOON": 0.1,
         "INTERVAL": 0.5,
         "IDLE": 3.0,
         "CALLED": 15.0,

@@ -17,13 +17,15 @@ from dkronpy.model.execution import Execution, OutputChunk, State
 from dkronpy.model.fields import validated
 from dkronpy.model.job import Edit, Job, JobState
 from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.notification import Flapping, Notification, Outage, Problem, Subject
+from dkronpy.model.notification import Notification, Subject
+from dkronpy.model.outage import Flapping, Outage, Problem
 from dkronpy.model.times import parse_rfc3339
 from dkronpy.notify.facts import Facts
 from dkronpy.notify.gathering import Gatherer
 from dkronpy.notify.message import Message, as_text
 from dkronpy.notify.messenger import Messenger
 from dkronpy.notify.writing import write
+from tests.support.host import health_checks
 from tests.support.memory_history import MemoryHistory
 from tests.support.memory_store import MemoryStore
 
@@ -53,6 +55,7 @@ class World:
             members=lambda: [*self.members.values()],
             edits=lambda job: self.edits_of(job),
             take_path=lambda job, since, channel: self.take_path(job, since, channel),
+            checks=health_checks(),
         )
         self.messenger = Messenger(
             lambda: self.settings, self._gatherer, self.mirror.table(CHANNELS), self._channel, lambda: self.now

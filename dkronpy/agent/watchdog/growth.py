@@ -8,12 +8,14 @@ from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
-from dkronpy.agent.watchdog.alarms import WITHIN, Fault, multiplied_jobs
+from dkronpy.agent.watchdog.alarms import WITHIN
+from dkronpy.agent.watchdog.cluster_faults import multiplied_jobs
+from dkronpy.catalog.alarms import Alarms
 from dkronpy.catalog.alert_kinds import GROWTH
-from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.mirror import Change, Mirror
 from dkronpy.config import Backend
 from dkronpy.gossip.files import GossipFiles
+from dkronpy.model.faults import Fault
 from dkronpy.model.job import Job
 from dkronpy.model.member import Member
 from dkronpy.model.untagged import ALARM, Growth, is_alone, is_untagged, multiplied

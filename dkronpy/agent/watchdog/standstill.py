@@ -15,11 +15,12 @@ from typing import Final
 
 import msgspec
 
-from dkronpy.agent.watchdog.alarms import Fault
+from dkronpy.catalog.alarms import Alarms
 from dkronpy.catalog.alert_kinds import CHANNELS
-from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.mirror import Mirror
-from dkronpy.model.notification import Alarm, Notification, Outage, Problem, Subject
+from dkronpy.model.faults import Fault
+from dkronpy.model.notification import Alarm, Notification, Subject
+from dkronpy.model.outage import Outage, Problem
 from dkronpy.model.units import SECOND
 from dkronpy.planning.oncall.outbox import Delivery
 from dkronpy.planning.oncall.recipients import cluster_recipients

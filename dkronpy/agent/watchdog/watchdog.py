@@ -1,110 +1,33 @@
-"""The watchdog of a server, and its heartbeat."""
+"""Runs the health checks, notices when the cluster can't schedule, and sees to it that people are told."""
 
 from __future__ import annotations
 
 import asyncio
-import logging
 import math
 import time
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping
 from typing import Final
-from urllib.parse import urlsplit
 
-from aiohttp import ClientError, ClientSession, ClientTimeout
-
-from dkronpy import __version__
-from dkronpy.agent.status import Faults
-from dkronpy.agent.watchdog.alarms import (
-    OF_LEADER,
-    STORE,
-    AlarmKeeper,
-    Fault,
-    cluster_faults,
-    cut_off,
-    doubled_jobs,
-    failing_channels,
-    no_leader,
-    overdue_fires,
-    standby_faults,
-    switch_faults,
-)
+from dkronpy.agent.watchdog.alarms import AlarmKeeper
+from dkronpy.agent.watchdog.cluster_faults import cut_off, no_leader, overdue_fires
 from dkronpy.agent.watchdog.growth import GrowthWatcher, was_alone
+from dkronpy.agent.watchdog.heartbeat import call_monitor
 from dkronpy.agent.watchdog.inquiry import Inquiry
-from dkronpy.agent.watchdog.node_faults import KINDS, node_faults, wrong_clocks
+from dkronpy.agent.watchdog.node_faults import OBSERVED, STARTS, node_faults, wrong_clocks
 from dkronpy.agent.watchdog.overdue_fires import LATE, OverdueFires
+from dkronpy.agent.watchdog.standstill import ALARM as STANDSTILL
 from dkronpy.agent.watchdog.standstill import Standstill, StandstillReporter
-from dkronpy.catalog.alert_kinds import CHANNELS, NOTIFICATIONS, SILENCES
-from dkronpy.catalog.controls import Alarms
-from dkronpy.catalog.mirror import Mirror
-from dkronpy.catalog.moves import moving_jobs
-from dkronpy.config import Settings
-from dkronpy.history.contract import History
+from dkronpy.catalog.alarms import Alarms, open_alarms
+from dkronpy.catalog.alert_kinds import SILENCES
+from dkronpy.features.feature import Host
 from dkronpy.leader.notifier import Send
-from dkronpy.metrics import Metrics
-from dkronpy.model.member import Member
+from dkronpy.model.faults import ClusterCheck, Fault, Faults, HealthCheck, NodeCheck, RaisedBy
+from dkronpy.model.member import with_limits
 from dkronpy.model.notification import node_of_alarm
 from dkronpy.model.units import SECOND
-from dkronpy.net.proxies import PROXY_ERRORS, by_proxy, proxy_problem
-from dkronpy.net.requests import LONGEST_HEADER, as_written
+from dkronpy.model.untagged import ALARM as UNTAGGED
 from dkronpy.planning.oncall.silences import silent_until
 from dkronpy.tasks import needed
-from dkronpy.tls.outgoing import https_context
-
-log = logging.getLogger(__name__)
-
-# ---- Calls an outside monitor while the cluster schedules. When the calls stop, the monitor raises the alarm, even if
-# all servers are dead.
-
-HEARTBEAT_INTERVAL: Final = 60.0
-"""Seconds between two calls."""
-SOON: Final = 1.0
-"""Seconds between two checks of whether to begin."""
-HEARTBEAT_TIMEOUT: Final = 20.0
-"""Seconds that the monitor has to answer."""
-
-
-async def call_monitor(url: str, schedules: Callable[[], bool]) -> None:
-    """Call the URL each minute while the cluster `schedules`, until cancelled. A new leader begins at once. The URL is
-    secret, so the log only names its host."""
-    host = urlsplit(url).hostname
-    failing = False
-    async with ClientSession(
-        timeout=ClientTimeout(total=HEARTBEAT_TIMEOUT),
-        headers={"User-Agent": f"dkron/{__version__}"},
-        middlewares=(by_proxy,),
-        max_field_size=LONGEST_HEADER,
-    ) as session:
-        while True:
-            if not schedules():
-                await asyncio.sleep(SOON)
-                continue
-            started = asyncio.get_running_loop().time()
-            problem = await _call(session, url)
-            if problem is not None and not failing:
-                log.warning("the monitor at %s can't be called (heartbeat-url): %s", host, problem)
-            elif problem is None and failing:
-                log.info("the monitor at %s can be called again", host)
-            failing = problem is not None
-            await asyncio.sleep(max(started + HEARTBEAT_INTERVAL - asyncio.get_running_loop().time(), 0))
-
-
-async def _call(session: ClientSession, url: str) -> str | None:
-    """Return why the call failed, without the URL, or None."""
-    try:
-        async with session.get(as_written(url), ssl=https_context()) as answer:
-            return None if answer.status < 400 else f"it answers with status {answer.status}"
-    except TimeoutError:
-        return f"it does not answer within {HEARTBEAT_TIMEOUT:.0f} s"
-    except PROXY_ERRORS as error:
-        return proxy_problem(error)
-    except OSError as error:
-        return str(error)  # names at most the host
-    except (ClientError, ValueError) as error:
-        return type(error).__name__
-
-
-# ---- Notices when the cluster can't schedule, and sees to it that people are told.
 
 INTERVAL: Final = 5.0
 """Seconds between two checks for faults."""
@@ -116,68 +39,42 @@ CALLED: Final = 90.0
 """Seconds for which a server counts as cut off after it has said so."""
 
 
-@dataclass(frozen=True)
-class Surroundings:
-    """What the watchdog of a server reads. `faults` returns what is wrong with this server, and `inquiry` knows that
-    of all nodes. `failing_members` returns that of the store's members, `offsets` the seconds by which each node's
-    clock is ahead of the leader's, and `now` the cluster's time in ns."""
-
-    settings: Settings
-    mirror: Mirror
-    history: History
-    metrics: Metrics
-    nodes: Callable[[], Sequence[Member]]
-    offsets: Callable[[], Mapping[str, float]]
-    leader: Callable[[], str | None]
-    leading: Callable[[], bool]
-    faults: Callable[[], Faults]
-    inquiry: Inquiry
-    failing_members: Callable[[], Mapping[str, str]]
-    now: Callable[[], int]
-    running_twice: Callable[[], Sequence[str]]
-    """Returns the jobs that their old schedulers run as well. Only the leader knows them."""
-
-
 class Watchdog:
-    """Runs beside everything else on a server. `send` delivers a notification, or returns why it can't. `broadcast`
-    sends a gossip event; `hear` gets those of all servers."""
+    """Runs beside everything else on a server. `inquiry` knows the faults of all nodes. `send` delivers a notification,
+    or returns why it can't."""
 
-    def __init__(
-        self,
-        surroundings: Surroundings,
-        alarms: Alarms,
-        send: Send,
-        broadcast: Callable[[str, bytes], None],
-    ) -> None:
-        self._around = around = surroundings
-        self._name = around.settings.node_name
-        self._fires = OverdueFires(around.mirror, around.history, around.now)
+    def __init__(self, host: Host, inquiry: Inquiry, alarms: Alarms, send: Send) -> None:
+        self._host = host
+        self._inquiry = inquiry
+        self._name = host.settings().node_name
+        self._fires = OverdueFires(host.mirror, host.history, host.now)
         self._keeper = AlarmKeeper(
             self._name,
             alarms,
-            around.mirror,
+            host.mirror,
+            host.checks,
             in_charge=self._in_charge,
-            leading=around.leading,
+            leading=host.leading,
             alive=lambda: self._alive(servers=False),
-            now=around.now,
+            now=host.now,
         )
         self._standstill = StandstillReporter(
             self._name,
-            around.settings.data_dir / "standstill",
-            around.mirror,
+            host.settings().data_dir / "standstill",
+            host.mirror,
             alarms,
             servers=lambda: self._alive(servers=True),
-            leading=around.leading,
+            leading=host.leading,
             send=send,
-            broadcast=broadcast,
-            now=around.now,
+            broadcast=host.broadcast,
+            now=host.now,
         )
         self._growth = GrowthWatcher(
-            around.mirror,
+            host.mirror,
             alarms,
-            nodes=around.nodes,
-            leading=around.leading,
-            alone_before=was_alone(around.settings.backend, around.settings.data_dir),
+            nodes=lambda: with_limits(host.nodes(), host.mirror.node_limits),
+            leading=host.leading,
+            alone_before=was_alone(host.settings().backend, host.settings().data_dir),
         )
         self.warnings: list[str] = []
         """The titles of the other nodes' faults, also of those that are no alarms yet."""
@@ -194,33 +91,33 @@ class Watchdog:
 
     async def run(self) -> None:
         """Watch until cancelled."""
-        await self._around.mirror.loaded.wait()
+        await self._host.mirror.loaded.wait()
         self._growth.start()
         async with asyncio.TaskGroup() as group:
             needed(group, self._check_fires(), "the check for overdue fires")
-            needed(group, self._around.inquiry.run(), "the questions to the nodes")
+            needed(group, self._inquiry.run(), "the questions to the nodes")
             needed(group, self._keep_alarms(), "the alarms")
             needed(group, self._report_standstills(), "the report of standstills")
-            if url := self._around.settings.heartbeat_url:
+            if url := self._host.settings().heartbeat_url:
                 needed(group, call_monitor(url, self.schedules), "the heartbeat")
 
     def schedules(self) -> bool:
         """Whether this server leads, can commit, and decides fires in time. That of a standby does not."""
-        lead, mirror = self._around.metrics.lead, self._around.mirror
-        works = self._around.leading() and mirror.fault is None and self._keeper.unwritten is None
-        return works and not mirror.dormant and lead is not None and lead.lag < STARTS_WITHIN
+        lead, mirror = self._host.metrics.lead, self._host.mirror
+        works = self._host.leading() and mirror.fault is None and self._keeper.unwritten is None
+        return works and not self._host.held() and lead is not None and lead.lag < STARTS_WITHIN
 
     # ---- checks
 
     async def _check_fires(self) -> None:
-        around = self._around
+        host = self._host
         while True:
-            cursor, epoch = around.mirror.cursor, around.mirror.epoch
+            cursor, epoch = host.mirror.cursor, host.mirror.epoch
             if cursor is not None and cursor.value.commit != self._commit:
                 self._commit, self._committed = cursor.value.commit, time.monotonic()
             number = 0 if epoch is None else epoch.value.epoch
-            undecided = around.leader() is None or around.mirror.fault is not None or around.mirror.dormant
-            if number != self._epoch or around.leading() or undecided:
+            undecided = host.leader() is None or host.mirror.fault is not None or host.held()
+            if number != self._epoch or host.leading() or undecided:
                 self._epoch = number
                 self._fires.restart()
             else:
@@ -235,7 +132,7 @@ class Watchdog:
                 for name, fault in of_nodes.items()
                 if fault.patience < math.inf and node_of_alarm(name) != self._name
             ]
-            if self._around.mirror.healthy:
+            if self._host.mirror.healthy:
                 await self._growth.record(time.monotonic())
                 await self._keeper.check(of_nodes | self._faults(), time.monotonic(), self._unsure())
             await asyncio.sleep(INTERVAL)
@@ -247,50 +144,57 @@ class Watchdog:
 
     def _faults(self) -> dict[str, Fault]:
         """Return the current faults of the cluster, by the name of their alarm."""
-        around = self._around
-        lead, mirror = around.metrics.lead, around.mirror
-        faults = cluster_faults(
-            around.nodes(),
-            mirror.drains.keys(),
-            around.failing_members(),
-            0.0 if lead is None else lead.history_away(),
-            None if mirror.pause is None or mirror.dormant else mirror.pause.value,
-            around.now(),
-        )
-        if mirror.pairing is not None:
-            faults |= standby_faults(mirror.pairing.value)
-        faults |= switch_faults(moving_jobs(mirror))
-        if around.leading() and (twice := around.running_twice()):
-            faults["twice"] = doubled_jobs(twice)
-        changed = {name: record.value.since for name, record in mirror.table(CHANNELS).items()}
-        faults |= failing_channels(
-            (stored.value for stored in mirror.table(NOTIFICATIONS).values()), changed, around.now()
-        )
-        faults |= self._growth.faults()
+        checks = (check for check in self._host.checks.values() if isinstance(check, ClusterCheck))
+        return {name: fault for check in checks for name, fault in check.probe().items()}
+
+    def checks(self) -> list[HealthCheck]:
+        """Return the checks of what the watchdog itself observes."""
+        return [
+            *OBSERVED,
+            ClusterCheck(
+                name=UNTAGGED,
+                probe=self._growth.faults,
+                repaired="It is settled where jobs without tags run",
+            ),
+            ClusterCheck(
+                name="server",
+                probe=self._cut_off_servers,
+                repaired="The server {of} can reach the store again",
+            ),
+            ClusterCheck(
+                name="fires",
+                probe=self._undecided_fires,
+                repaired="The leader starts all jobs again",
+                raised_by=RaisedBy.ANY_SERVER,
+            ),
+            HealthCheck(name=STANDSTILL, repaired="Jobs start again", raised_by=RaisedBy.ANY_SERVER),
+        ]
+
+    def _cut_off_servers(self) -> dict[str, Fault]:
         recently = time.monotonic() - CALLED
-        faults |= {f"server/{name}": cut_off(name) for name, at in self._standstill.cut_off.items() if at > recently}
-        leader, overdue = around.leader(), self._overdue()
-        if leader is not None and overdue and not self._idle():
-            faults["fires"] = overdue_fires(leader, overdue)
-        return faults
+        return {f"server/{name}": cut_off(name) for name, at in self._standstill.cut_off.items() if at > recently}
+
+    def _undecided_fires(self) -> dict[str, Fault]:
+        leader, overdue = self._host.leader(), self._overdue()
+        return {"fires": overdue_fires(leader, overdue)} if leader is not None and overdue and not self._idle() else {}
 
     def _find_standstill(self) -> Standstill | None:
         """Return why nobody can commit a notification, or None if the leader can."""
-        around, leader = self._around, self._around.leader()
-        if leader is None or around.mirror.fault is not None:
-            clock = [f"on {self._name}, {fault}" for fault in around.faults().get("clock", ())]
-            return Standstill(no_leader(around.mirror.fault or "no server leads", *clock))
-        if around.leading() and self._keeper.unwritten is not None:
+        host, leader = self._host, self._host.leader()
+        if leader is None or host.mirror.fault is not None:
+            clock = [f"on {self._name}, {fault}" for fault in host.faults().get("clock", ())]
+            return Standstill(no_leader(host.mirror.fault or "no server leads", *clock))
+        if host.leading() and self._keeper.unwritten is not None:
             return Standstill(no_leader(f"the store can't be written: {self._keeper.unwritten}"))
         if not (overdue := self._overdue()) or not self._idle():
             return None
-        if around.leading():
-            return Standstill(no_leader(*around.faults()["leader"]), leader)
+        if host.leading():
+            return Standstill(no_leader(*host.faults()["leader"]), leader)
         return Standstill(overdue_fires(leader, overdue), leader)
 
     def _overdue(self) -> Mapping[str, int]:
         """Return jobs with a fire that should have been decided long ago, and its time (ns)."""
-        lead = self._around.metrics.lead
+        lead = self._host.metrics.lead
         if lead is None:
             return self._fires.overdue
         head = lead.board.timeline.head()
@@ -304,20 +208,20 @@ class Watchdog:
 
     def _of_nodes(self) -> dict[str, Fault]:
         """Return the current faults of all nodes, by the name of their alarm."""
-        mirror, now = self._around.mirror, self._around.now()
-        told = {node: faults for node, faults in self._around.inquiry.faults().items() if faults}
-        for node, faults in (*wrong_clocks(self._around.offsets()).items(), *self._failed_starts(told).items()):
+        mirror, now = self._host.mirror, self._host.now()
+        told = {node: faults for node, faults in self._inquiry.faults().items() if faults}
+        for node, faults in (*wrong_clocks(self._host.offsets()).items(), *self._failed_starts(told).items()):
             told[node] = {**told.get(node, {}), **faults}
         silences = [one.value for one in mirror.table(SILENCES).values() if silent_until(one.value, now) is not None]
         general = [silence for silence in silences if silence.nodes and not silence.channels]
         silenced = {node for node in told if any(silence.covers("", (node,), "") for silence in general)}
-        return node_faults(told, mirror.open_alarms, silenced)
+        return node_faults(self._host.checks, told, open_alarms(mirror), silenced)
 
     def _failed_starts(self, told: Mapping[str, Faults]) -> dict[str, Faults]:
         """Return the faults of the nodes in service that fail all starts. Failures whose cause is over don't count."""
-        around, now = self._around, self._around.now()
-        lead, in_service = around.metrics.lead, self._alive(servers=False) - around.mirror.drains.keys()
-        hindered = {node for node, faults in told.items() if not faults.keys().isdisjoint(KINDS["starts"].causes)}
+        host, now = self._host, self._host.now()
+        lead, in_service = host.metrics.lead, self._alive(servers=False) - host.mirror.drains.keys()
+        hindered = {node for node, faults in told.items() if not faults.keys().isdisjoint(STARTS.causes)}
         if lead is not None:
             for node in self._hindered - hindered:
                 lead.board.start_failures.forgive(node)
@@ -327,32 +231,32 @@ class Watchdog:
 
     def _unsure(self) -> set[str]:
         """Return the alarms about nodes that have not answered yet, and those that old servers keep themselves."""
-        inquiry = self._around.inquiry
+        inquiry = self._inquiry
         unasked, unheard = inquiry.unasked(), inquiry.unheard()
         unsure: set[str] = set()
-        for name, alarm in self._around.mirror.open_alarms.items():
+        for name, alarm in open_alarms(self._host.mirror).items():
             kind, _, node = name.partition("/")
             waits = node in unheard if node else bool(unasked)
-            if kind in KINDS and (waits or (node == alarm.by and inquiry.is_old(node))):
+            if isinstance(self._host.checks.get(kind), NodeCheck) and (
+                waits or (node == alarm.by and inquiry.is_old(node))
+            ):
                 unsure.add(name)
         return unsure
 
     def _in_charge(self, kind: str) -> bool | None:
-        """Return whether this server raises and ends this kind of alarm; None if any server may. A leader of 0.2.0 asks
-        no nodes, so the first newer server stands in for it."""
-        around = self._around
-        if kind in OF_LEADER:
-            return around.leading()
-        if kind not in KINDS and kind != STORE:
+        """Return whether this server raises and ends this kind of alarm; None if any server may."""
+        host = self._host
+        check = host.checks.get(kind)
+        if check is None or check.raised_by is RaisedBy.ANY_SERVER:
             return None
-        if around.inquiry.is_old(around.leader() or ""):
-            return self._name == min(name for name in self._alive(servers=True) if not around.inquiry.is_old(name))
-        return around.leading()
+        if check.raised_by is RaisedBy.LEADER_OR_DEPUTY and self._inquiry.is_old(host.leader() or ""):
+            return self._name == min(name for name in self._alive(servers=True) if not self._inquiry.is_old(name))
+        return host.leading()
 
     # ---- others
 
     def _alive(self, *, servers: bool) -> set[str]:
         """Return the living nodes, or only the living servers."""
-        nodes = self._around.nodes()
+        nodes = self._host.nodes()
         names = {node.name for node in nodes if node.alive and (not servers or node.is_server)}
         return names | {self._name}

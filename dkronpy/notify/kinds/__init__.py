@@ -10,7 +10,8 @@ from typing import Any, ClassVar, NamedTuple
 
 from dkronpy.config import Settings
 from dkronpy.model.channel import Channel
-from dkronpy.model.notification import Problem, Subject
+from dkronpy.model.notification import Subject
+from dkronpy.model.outage import Problem
 from dkronpy.notify.facts import Facts
 from dkronpy.notify.message import Message
 from dkronpy.notify.writing import payload

@@ -16,13 +16,13 @@ from msgspec.structs import replace
 
 from dkronpy.config import Settings
 from dkronpy.model.channel import Channel
-from dkronpy.model.notification import Problem
+from dkronpy.model.outage import Problem
 from dkronpy.model.times import parse_rfc3339, rfc3339
 from dkronpy.model.units import DAY, MINUTE
 from dkronpy.notify.http import decoded, get, post
 from dkronpy.notify.kinds import Letter, Severity
 from dkronpy.notify.kinds.incidents import Desk, Incident, IncidentCourier
-from dkronpy.notify.message import one_line
+from dkronpy.plain_text import one_line
 
 _SEVERITIES: Final = {Severity.HIGH: "critical", Severity.NORMAL: "warning", Severity.LOW: "info"}
 _FOREVER: Final = 3650 * DAY

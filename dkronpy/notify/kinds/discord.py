@@ -12,8 +12,9 @@ from dkronpy.model.channel import Channel
 from dkronpy.notify.http import Json, Refused, post
 from dkronpy.notify.kinds import Courier, Letter
 from dkronpy.notify.markup import Markdown, main_links, without_links
-from dkronpy.notify.message import Link, Message, Section, one_line
+from dkronpy.notify.message import Link, Message, Section
 from dkronpy.notify.shortening import fitted, length
+from dkronpy.plain_text import one_line
 
 _EMBEDS, _FIELDS, _BUTTONS = 10, 25, 5
 _DESCRIPTION, _VALUE, _TOTAL, _URL = 4096, 1024, 6000, 512

@@ -10,7 +10,8 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from dkronpy.model.notification import Occasion, Problem, Subject
+from dkronpy.model.notification import Subject
+from dkronpy.model.outage import Occasion, Problem
 from dkronpy.notify.facts import Facts, JobFacts
 from dkronpy.notify.http import NotSent
 from dkronpy.notify.kinds import Courier, Letter, Severity, severity_of

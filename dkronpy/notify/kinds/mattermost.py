@@ -9,8 +9,9 @@ from dkronpy.model.channel import Channel
 from dkronpy.notify.http import Json, post, size
 from dkronpy.notify.kinds import Courier, Letter, Severity
 from dkronpy.notify.markup import Markdown
-from dkronpy.notify.message import Message, Section, one_line
+from dkronpy.notify.message import Message, Section
 from dkronpy.notify.shortening import fitted
+from dkronpy.plain_text import one_line
 
 _BYTES: Final = 16_383
 """The most characters of a post. Attachments may be longer, but nobody would read them."""

@@ -15,8 +15,8 @@ from dkronpy.model.channel import Channel
 from dkronpy.notify.http import Json, NotSent, Refused, decoded, get, post, quoted
 from dkronpy.notify.kinds import Letter, Severity
 from dkronpy.notify.kinds.incidents import Desk, Incident, IncidentCourier
-from dkronpy.notify.message import one_line
 from dkronpy.notify.shortening import clipped
+from dkronpy.plain_text import one_line
 
 REGIONS: Final = {"us": "https://api.opsgenie.com", "eu": "https://api.eu.opsgenie.com"}
 _PRIORITIES: Final = {Severity.HIGH: "P1", Severity.NORMAL: "P3", Severity.LOW: "P4"}

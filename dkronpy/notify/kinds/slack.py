@@ -12,8 +12,9 @@ from dkronpy.model.channel import Channel
 from dkronpy.notify.http import Json, post, size
 from dkronpy.notify.kinds import Courier, Letter
 from dkronpy.notify.markup import Mrkdwn
-from dkronpy.notify.message import Message, Section, harmless, one_line
+from dkronpy.notify.message import Message, Section, harmless
 from dkronpy.notify.shortening import clipped, fitted, length
+from dkronpy.plain_text import one_line
 
 _HEADER, _TEXT, _FIELD, _FIELDS = 150, 3000, 2000, 10
 """The most characters of a header, a text and a field, and the most fields of a block."""

@@ -10,8 +10,9 @@ from dkronpy.config import Settings
 from dkronpy.model.channel import Channel
 from dkronpy.notify.http import Json, NotSent, post, size
 from dkronpy.notify.kinds import Courier, Letter
-from dkronpy.notify.message import MAX_TEXT, Message, Section, Tone, harmless, one_line, plain
+from dkronpy.notify.message import MAX_TEXT, Message, Section, Tone, harmless
 from dkronpy.notify.shortening import fitted
+from dkronpy.plain_text import one_line, plain
 
 _BYTES: Final = 20_000
 """Teams takes about 28 KB, including what it adds. The web hook accepts more, and the workflow then fails unseen."""

@@ -6,8 +6,8 @@ from collections.abc import Container, Iterable, Mapping, Sequence
 
 from dkronpy.model.channel import Channel, Receives, Rule
 from dkronpy.model.job import Job
+from dkronpy.model.names import is_named
 from dkronpy.model.outage import OWNER, Urgency
-from dkronpy.model.silence import is_named
 from dkronpy.model.told import Receiver
 
 

@@ -15,7 +15,7 @@ from dkronpy.model.job import Job
 from dkronpy.model.units import MINUTE
 from dkronpy.planning.exclusions import Exclusions
 from dkronpy.planning.minutes import bursts
-from dkronpy.planning.work import Work as Work
+from dkronpy.planning.work import Work
 from dkronpy.schedule import Schedule
 from dkronpy.schedule.base import Several, Shifted
 

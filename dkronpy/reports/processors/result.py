@@ -21,12 +21,13 @@ from dkronpy.config.loading import config_directories
 from dkronpy.config.sources import SUFFIXES, read_config, scalar_text
 from dkronpy.history.contract import History, StoredOutput
 from dkronpy.model.execution import Execution, OutputChunk
+from dkronpy.model.explanation import failure
 from dkronpy.model.job import Job
 from dkronpy.model.order import Key
 from dkronpy.notify.http import NotSent
-from dkronpy.notify.message import Link, Message, Section, Tone, clock, last_lines, span
-from dkronpy.notify.one_job import failure
+from dkronpy.notify.message import Link, Message, Section, Tone, last_lines
 from dkronpy.runner.spool import note_line
+from dkronpy.schedule.wording import clock, span
 from dkronpy.threads import Threads
 
 log = logging.getLogger(__name__)

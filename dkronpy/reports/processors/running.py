@@ -29,7 +29,7 @@ from dkronpy.model.processors import (
 from dkronpy.model.units import SECOND
 from dkronpy.notify.http import NotSent
 from dkronpy.notify.mail import Mailer
-from dkronpy.notify.message import one_line
+from dkronpy.plain_text import one_line
 from dkronpy.plugins import Failed
 from dkronpy.plugins.contract import Task
 from dkronpy.plugins.process import work

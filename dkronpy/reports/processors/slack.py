@@ -7,7 +7,7 @@ import msgspec
 from dkronpy.model.processors import Slack
 from dkronpy.notify.http import send
 from dkronpy.notify.markup import for_slack, without_mentions
-from dkronpy.notify.message import one_line, plain
+from dkronpy.plain_text import one_line, plain
 from dkronpy.reports.processors.result import Result, entry, message_about
 
 

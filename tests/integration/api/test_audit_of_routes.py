@@ -13,7 +13,7 @@ from dkronpy.config import Scope, Token
 from dkronpy.gossip.gossip import KeyReport
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.member import Member
-from dkronpy.model.notification import Outage, Problem
+from dkronpy.model.outage import Outage, Problem
 from dkronpy.model.records import Cursor
 from dkronpy.replication.files import Membership, Seat
 from dkronpy.store.contract import Put

@@ -28,7 +28,7 @@ async def put(api: TestClient, name: str, status: int = 200, query: str = "", /,
 
 
 def opened(node: ApiNode, name: str) -> Any:
-    return node.catalog.channels.opened(name).document()
+    return node.channels.opened(name).document()
 
 
 async def test_create_change_and_delete_a_channel(node: ApiNode, api: TestClient) -> None:
@@ -167,7 +167,7 @@ async def test_options_of_a_notifier_are_checked(api: TestClient, fields: Any, f
 async def test_a_server_without_the_notifier_says_so(node: ApiNode, api: TestClient, room: None) -> None:
     await put(api, "ops", 201, notifier="room", notifier_config={"room": "ops"})
     NOTIFIERS.known = {}
-    (fault,) = channel_faults(node.mirror, node.catalog.channels, node.settings)
+    (fault,) = channel_faults(node.mirror, node.channels, node.settings)
     assert fault == "channel ops can't send: 'room' is unknown on this server: install its package on every server"
 
 
@@ -187,20 +187,20 @@ async def test_keys_are_replaced(node: ApiNode, api: TestClient) -> None:
     await put(api, "ops", 201, mail=MAIL)
     node.store_keys.insert(0, b"2" * 32)
     assert opened(node, "ops")["mail"]["password"] == "hunter2"
-    await node.catalog.channels.seal_again()
+    await node.channels.seal_again()
     record = node.mirror.table(CHANNELS)["ops"]
     del node.store_keys[1]
     assert opened(node, "ops")["mail"]["password"] == "hunter2"
-    await node.catalog.channels.seal_again()
+    await node.channels.seal_again()
     assert node.mirror.table(CHANNELS)["ops"] == record
 
     node.store_keys[0] = b"3" * 32
     with pytest.raises(Unusable, match="--encrypt"):
-        node.catalog.channels.opened("ops")
+        node.channels.opened("ops")
     async with api.get("/v1/channels/ops") as response:
         shown = await response.json()
     assert "mail.password" in shown["fault"]
-    await node.catalog.channels.seal_again()
+    await node.channels.seal_again()
     await problem(await api.put("/v1/channels/ops", json=shown), 400, "mail.password")
     assert (await put(api, "ops", mail=MAIL))["fault"] == ""
     assert opened(node, "ops")["mail"]["password"] == "hunter2"
@@ -228,7 +228,7 @@ async def test_a_channel_says_what_it_lacks(node: ApiNode, api: TestClient, monk
     assert (await put(api, "ops", mail="ops@example.com"))["fault"] == ""
     monkeypatch.setattr("dkronpy.notify.kinds.apprise.find_spec", lambda _: None)
     assert "pip install" in (await put(api, "chat", 201, apprise="ntfy://topic"))["fault"]
-    (fault,) = channel_faults(node.mirror, node.catalog.channels, node.settings)
+    (fault,) = channel_faults(node.mirror, node.channels, node.settings)
     assert fault.startswith("channel chat can't send: ")
 
 

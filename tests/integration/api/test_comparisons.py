@@ -28,7 +28,7 @@ CRON = Counterpart(OldScheduler.CRON, "date", schedule="* * * * *")
 async def shadow(api: TestClient, node: ApiNode, name: str = "a", **fields: Any) -> None:
     await create(api, name, **{"schedule": "* * * * *", "shadow": True, "timezone": "UTC", **fields})
     await node.state(name, adopted=node.mirror.jobs[name].value.since)
-    await node.catalog.moves.link(name, CRON, by="anna")
+    await node.moves.link(name, CRON, by="anna")
 
 
 def skipped(fire: int, name: str = "a") -> Execution:
@@ -59,10 +59,10 @@ async def get(api: TestClient, path: str = "/v1/comparisons", **query: str) -> A
 
 async def test_a_job_that_agrees_for_long_enough_is_green(api: TestClient, node: ApiNode) -> None:
     await shadow(api, node)
-    assert await node.catalog.comparisons.wanted_since() == {"a": NOW}
+    assert await node.comparisons.wanted_since() == {"a": NOW}
     end = NOW + 10 * MINUTE
     await decide(node, end, *map(skipped, minutes(10)))
-    await node.catalog.comparisons.add([seen(minutes(10), end)] * 2)
+    await node.comparisons.add([seen(minutes(10), end)] * 2)
 
     (waiting,) = await get(api)
     assert (waiting["status"], waiting["summary"]) == ("waiting", "Has agreed for 10m of 7d.")
@@ -70,7 +70,7 @@ async def test_a_job_that_agrees_for_long_enough_is_green(api: TestClient, node:
     assert [each["status"] for each in await get(api, agreed_for="10m")] == ["green"]
     (machine,) = (await get(api, "/v1/jobs/a/comparison"))["machines"]
     assert (machine["node"], machine["most_delay_seconds"]) == (NODE, 1)
-    assert await node.catalog.comparisons.wanted_since() == {"a": end}
+    assert await node.comparisons.wanted_since() == {"a": end}
 
 
 async def counts(api: TestClient, name: str = "a") -> dict[str, int]:
@@ -83,20 +83,20 @@ async def test_only_fires_that_are_decided_and_stored_count(api: TestClient, nod
     await decide(node, fires[3], *map(skipped, fires[:3]))
     await node.fly(skipped(fires[3]))
     node.now = end
-    await node.catalog.comparisons.add([seen(fires, end)])
+    await node.comparisons.add([seen(fires, end)])
     assert await counts(api) == {"both": 4}
 
     await node.write(Put(node.keys.cursor(), encode(Cursor(end, sweeps=(Sweep(fires[3], "~", end - 1),)))))
-    await node.catalog.comparisons.add([seen(fires, end)])
-    assert await node.catalog.comparisons.wanted_since() == {"a": fires[4] - 1}
+    await node.comparisons.add([seen(fires, end)])
+    assert await node.comparisons.wanted_since() == {"a": fires[4] - 1}
 
     await decide(node, end, *map(skipped, fires[4:]))
     await node.fly(Execution("a", fires[7], state=State.QUEUED, reason=Reason.NO_TARGET, fire=fires[7]))
-    await node.catalog.comparisons.add([seen(fires, end)])
+    await node.comparisons.add([seen(fires, end)])
     assert await counts(api) == {"both": 7}
 
     await node.finish(skipped(fires[7]))
-    await node.catalog.comparisons.add([seen(fires, end)])
+    await node.comparisons.add([seen(fires, end)])
     assert await counts(api) == {"both": 10}
 
 
@@ -106,7 +106,7 @@ async def test_merged_and_deleted_records(api: TestClient, node: ApiNode) -> Non
     merged = Execution("a", fires[100], state=State.SKIPPED, reason=Reason.SHADOW, fire=fires[100])
     await decide(node, fires[-1], msgspec.structs.replace(merged, last=fires[-2], count=2399), skipped(fires[-1]))
     runs = tuple(OldRun(fire, NODE) for fire in fires)
-    await node.catalog.comparisons.add([Observation("a", NOW, fires[-1], runs, NODE)])
+    await node.comparisons.add([Observation("a", NOW, fires[-1], runs, NODE)])
     assert await counts(api) == {"both": 2400}
     assert (await get(api))[0]["agreed_seconds"] == 2400
 
@@ -118,10 +118,10 @@ async def test_each_fire_is_compared_by_the_definition_of_its_time(api: TestClie
     async with api.patch("/v1/jobs/a", json={"schedule": "* * * * *"}) as response:
         assert response.status == 200
     await decide(node, end, *map(skipped, [fires[1], fires[3], *fires[5:]]))
-    await node.catalog.comparisons.add([seen(fires, end)])
+    await node.comparisons.add([seen(fires, end)])
     assert await counts(api) == {}, "the leader has not adopted the edit"
     await node.state("a", adopted=node.mirror.jobs["a"].value.since)
-    await node.catalog.comparisons.add([seen(fires, end)])
+    await node.comparisons.add([seen(fires, end)])
     assert await counts(api) == {"both": 7, "only_there": 3}
     assert [each["status"] for each in await get(api, agreed_for="5m")] == ["green"]
 
@@ -130,7 +130,7 @@ async def test_two_servers_count_each_fire_once(api: TestClient, node: ApiNode) 
     await shadow(api, node)
     other = Comparisons(node.store, node.mirror, node.catalog.now, node.history, node.catalog.jobs)
     await decide(node, NOW + 10 * MINUTE, *map(skipped, minutes(10)))
-    for server, count in ((node.catalog.comparisons, 2), (other, 7), (node.catalog.comparisons, 5), (other, 10)):
+    for server, count in ((node.comparisons, 2), (other, 7), (node.comparisons, 5), (other, 10)):
         await server.add([seen(minutes(count), NOW + count * MINUTE)])
     assert await counts(api) == {"both": 10}
 
@@ -142,11 +142,11 @@ async def test_quiet_jobs_need_neither_writes_nor_the_history(
     for name in names:
         await shadow(api, node, name, schedule="@daily")
     await decide(node, NOW + 10 * MINUTE)
-    await node.catalog.comparisons.add(seen([], NOW + 10 * MINUTE, name) for name in names)
+    await node.comparisons.add(seen([], NOW + 10 * MINUTE, name) for name in names)
     await decide(node, NOW + 11 * MINUTE)
     monkeypatch.setattr(node.history, "query", None)
     monkeypatch.setattr(node.store, "commit", None)
-    await node.catalog.comparisons.add(seen([], NOW + 11 * MINUTE, name) for name in names)
+    await node.comparisons.add(seen([], NOW + 11 * MINUTE, name) for name in names)
     assert [each["agreed_seconds"] for each in await get(api)] == [600] * 45
 
 
@@ -154,22 +154,22 @@ async def test_quiet_jobs_need_neither_writes_nor_the_history(
 async def test_the_record_goes_with_the_job_or_its_counterpart(api: TestClient, node: ApiNode, path: str) -> None:
     await shadow(api, node)
     await decide(node, NOW + MINUTE, skipped(FIRST))
-    await node.catalog.comparisons.add([seen([FIRST], NOW + MINUTE)])
+    await node.comparisons.add([seen([FIRST], NOW + MINUTE)])
     assert await node.store.get(node.keys.of(COMPARISONS)("a")) is not None
     async with api.delete(path) as response:
         assert response.status < 300
-    await node.catalog.comparisons.add([seen([FIRST], NOW + MINUTE)])
+    await node.comparisons.add([seen([FIRST], NOW + MINUTE)])
     assert await node.store.get(node.keys.of(COMPARISONS)("a")) is None
 
 
 async def test_another_counterpart_begins_anew(api: TestClient, node: ApiNode) -> None:
     await shadow(api, node)
     await decide(node, NOW + MINUTE, skipped(FIRST))
-    await node.catalog.comparisons.add([seen([FIRST], NOW + MINUTE)])
-    await node.catalog.moves.link("a", msgspec.structs.replace(CRON, name="uptime"), by="anna")
-    assert (await counts(api), await node.catalog.comparisons.wanted_since()) == ({}, {"a": NOW + MINUTE})
+    await node.comparisons.add([seen([FIRST], NOW + MINUTE)])
+    await node.moves.link("a", msgspec.structs.replace(CRON, name="uptime"), by="anna")
+    assert (await counts(api), await node.comparisons.wanted_since()) == ({}, {"a": NOW + MINUTE})
     await decide(node, NOW + 2 * MINUTE, skipped(FIRST + MINUTE))
-    await node.catalog.comparisons.add([seen(minutes(2), NOW + 2 * MINUTE)])
+    await node.comparisons.add([seen(minutes(2), NOW + 2 * MINUTE)])
     assert await counts(api) == {"both": 1}
 
 
@@ -181,7 +181,7 @@ async def test_the_list_has_the_worst_first(api: TestClient, node: ApiNode) -> N
     await create(api, "plain")
     end = NOW + 3 * MINUTE
     await decide(node, end, *(skipped(fire, name) for fire in minutes(3) for name in ("agrees", "differs")))
-    await node.catalog.comparisons.add(
+    await node.comparisons.add(
         [seen(minutes(3), end, "agrees"), seen([FIRST], end, "differs"), Observation("hidden", problem="no log")]
     )
     assert [(each["job"], each["status"]) for each in await get(api, agreed_for="1m")] == [
@@ -192,7 +192,7 @@ async def test_the_list_has_the_worst_first(api: TestClient, node: ApiNode) -> N
         ("agrees", "green"),
     ]
     assert [each["status"] for each in await get(api, "/v1/comparisons?job=agrees&job=child")] == ["differs", "waiting"]
-    assert "child" not in await node.catalog.comparisons.wanted_since()
+    assert "child" not in await node.comparisons.wanted_since()
     assert "import it with --shadow" in await problem(await api.get("/v1/jobs/plain/comparison"), 404)
     await problem(await api.get("/v1/comparisons?job=nobody"), 404)
     await problem(await api.get("/v1/comparisons?agreed_for=soon"), 400, "agreed_for")
@@ -214,7 +214,7 @@ async def test_observations_from_a_file(api: TestClient, node: ApiNode) -> None:
     assert await counts(api) == {}
     async with api.post("/v1/comparisons", json={"observations": [good | {"until": 2**63 - 1}]}) as response:
         assert response.status == 204
-    await node.catalog.comparisons.add([Observation("a", node=NODE, problem="no log")])
+    await node.comparisons.add([Observation("a", node=NODE, problem="no log")])
     (comparison,) = await get(api, agreed_for="3m")
     assert (comparison["status"], comparison["agreed_seconds"]) == ("green", 180)
     await recorded(node, lambda: any(act.value.action == "imported" for act in node.mirror.activity.values()))
@@ -225,11 +225,11 @@ async def test_roles_see_their_jobs_and_only_the_output_that_they_may(signed_in:
     for name in ("a", "b"):
         await signed_in.job(name, schedule="* * * * *")
         await node.state(name, adopted=NOW)
-        await node.catalog.moves.link(name, CRON, by="anna")
+        await node.moves.link(name, CRON, by="anna")
     await node.finish(Execution("a", FIRST, 1, NODE, State.FAILED, fire=FIRST, exit_code=3, output_size=4), b"mine")
     await decide(node, end)
     old = OldRun(FIRST, NODE, finished=FIRST + 1, exit_code=0, output="theirs")
-    await node.catalog.comparisons.add([Observation("a", NOW, end, (old,), NODE)])
+    await node.comparisons.add([Observation("a", NOW, end, (old,), NODE)])
     await signed_in.role("team", level="viewer", jobs=["a"])
     viewer = await signed_in.token("vera", "team")
 
@@ -245,7 +245,7 @@ async def test_roles_see_their_jobs_and_only_the_output_that_they_may(signed_in:
 async def taken(api: TestClient, node: ApiNode) -> None:
     await create(api, "a", schedule="* * * * *", timezone="UTC")
     await node.state("a", adopted=node.mirror.jobs["a"].value.since)
-    await node.catalog.moves.link("a", CRON, by="anna")
+    await node.moves.link("a", CRON, by="anna")
     await node.write(
         Put(node.keys.of(MOVES)("a"), encode(msgspec.structs.replace(node.mirror.table(MOVES)["a"].value, cut=NOW)))
     )
@@ -255,8 +255,8 @@ async def runs_twice(node: ApiNode, fires: int, there: list[int], **fields: Any)
     """Look at the old scheduler after so many fires here, of which it has also run those numbered `there`."""
     times, end = minutes(fires), FIRST + fires * MINUTE - 1
     await decide(node, end, *(Execution("a", at, attempt=1, node=NODE, state=State.SUCCESS, fire=at) for at in times))
-    await node.catalog.comparisons.add([seen([times[number] for number in there], end, **fields)])
-    return node.catalog.comparisons.running_twice() == ["a"]
+    await node.comparisons.add([seen([times[number] for number in there], end, **fields)])
+    return node.comparisons.running_twice() == ["a"]
 
 
 async def test_a_job_runs_twice_until_a_fire_runs_only_here(api: TestClient, node: ApiNode) -> None:

@@ -13,7 +13,8 @@ from dkronpy.catalog.keys import encode
 from dkronpy.history.contract import HistoryError
 from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.notification import Alarm, Flapping, Notification, Outage, Problem
+from dkronpy.model.notification import Alarm, Notification
+from dkronpy.model.outage import Flapping, Outage, Problem
 from dkronpy.model.records import Backfill, BackfillPolicy, Drain
 from dkronpy.store.contract import Delete, Put
 from tests.integration.api.conftest import NOW, SECOND, create, events, problem

@@ -8,9 +8,10 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.catalog.keys import encode
-from dkronpy.model.drill import PROBE, SETTLING, Condition, DrillFault, Strike
+from dkronpy.model.drill import SETTLING, Condition, DrillFault, Strike
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.member import Member, MemberStatus
+from dkronpy.model.names import PROBE
 from dkronpy.model.records import Epoch
 from dkronpy.reports.receivers import told_at_end
 from dkronpy.store.contract import Put

@@ -12,7 +12,7 @@ from aiohttp.test_utils import TestClient, TestServer
 
 from dkronpy.history.sqlite.history import SqliteHistory
 from dkronpy.model.execution import Execution, State, Trigger, Usage
-from dkronpy.model.notification import Outage, Problem
+from dkronpy.model.outage import Outage, Problem
 from dkronpy.model.output_marks import OutputMarks
 from dkronpy.store.contract import Delete
 from tests.integration.api.conftest import NOW, SECOND, create, events, problem

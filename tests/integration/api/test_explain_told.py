@@ -12,7 +12,8 @@ from msgspec.structs import replace
 from dkronpy.catalog.alert_kinds import NOTIFICATIONS
 from dkronpy.catalog.keys import encode
 from dkronpy.model.execution import Execution, Reason, State
-from dkronpy.model.notification import Flapping, Notification, Occasion, Outage, Problem, Subject
+from dkronpy.model.notification import Notification, Subject
+from dkronpy.model.outage import Flapping, Occasion, Outage, Problem
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import DAY, HOUR, MINUTE
 from dkronpy.store.contract import Put

@@ -6,7 +6,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.model.execution import Execution, Reason, State
-from dkronpy.model.notification import Outage, Problem
+from dkronpy.model.outage import Outage, Problem
 from dkronpy.schedule import local_zone
 from tests.integration.api.conftest import NOW, create, problem
 from tests.support.api_node import NODE, SEEN, ApiNode

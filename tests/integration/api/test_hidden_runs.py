@@ -14,7 +14,8 @@ from dkronpy.api import period
 from dkronpy.catalog.alert_kinds import ALARMS, NOTIFICATIONS
 from dkronpy.catalog.keys import encode
 from dkronpy.model.execution import Execution, Reason, State
-from dkronpy.model.notification import Alarm, Notification, Outage, Problem, Subject
+from dkronpy.model.notification import Alarm, Notification, Subject
+from dkronpy.model.outage import Outage, Problem
 from dkronpy.store.contract import Put
 from tests.integration.api.conftest import NOW, SECOND, create
 from tests.support.api_node import NODE, ApiNode, api_node

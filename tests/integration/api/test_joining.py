@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
+from dkronpy.catalog.alarms import open_alarms
 from dkronpy.gossip.gossip import KeyReport
 from dkronpy.model.job import Job
 from dkronpy.model.member import EXECUTORS, Member
@@ -49,8 +50,8 @@ async def listed(api: TestClient) -> list[str]:
 
 async def grow(node: ApiNode) -> None:
     """Add a node, and do what the watchdog then does."""
-    await node.catalog.alarms.note_alone(NOW)
-    await node.catalog.alarms.begin("untagged", Alarm("They run more than once.", NOW, NODE))
+    await node.alarms.note_alone(NOW)
+    await node.alarms.begin("untagged", Alarm("They run more than once.", NOW, NODE))
     node.cluster.others = [AGENT]
     node.now = NOW + 1
 
@@ -65,9 +66,9 @@ async def test_one_changes_only_jobs_from_the_time_alone(node: ApiNode, api: Tes
     await grow(node)
     await create(api, "later")
     assert (await choose(api, "one", "a", "web"))["jobs"] == ["a"]
-    assert "untagged" in node.mirror.open_alarms
+    assert "untagged" in open_alarms(node.mirror)
     assert await choose(api, "one") == {"jobs": ["b", "c"], "unchanged": [], "more": False}
-    assert not node.mirror.open_alarms
+    assert not open_alarms(node.mirror)
     tags = {name: job.value.tags for name, job in node.mirror.jobs.items()}
     assert tags == {**dict.fromkeys("abc", ANY_SERVER), "web": {"role": "web"}, "far": {}, "later": {}}
 
@@ -79,9 +80,9 @@ async def test_jobs_that_one_cannot_change_stay_until_all_is_chosen(node: ApiNod
     file, image = (await choose(api, "one"))["unchanged"]
     assert "/etc/dsari" in file["obstacle"]
     assert "no server has its executor docker" in image["obstacle"]
-    assert "untagged" in node.mirror.open_alarms
+    assert "untagged" in open_alarms(node.mirror)
     assert (await choose(api, "all"))["jobs"] == ["file", "image"]
-    assert (node.mirror.open_alarms, await listed(api)) == ({}, [])
+    assert (open_alarms(node.mirror), await listed(api)) == ({}, [])
     assert [job.value.tags for job in node.mirror.jobs.values()] == [{}, {}]
 
 

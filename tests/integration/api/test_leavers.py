@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from dkronpy.api.app import UPKEEP
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.secrets import Sealing
-from dkronpy.catalog.standby import bulletin
+from dkronpy.catalog.standby import bulletin, pairing_of
 from dkronpy.catalog.standby_kinds import PAIRING
 from dkronpy.config import Scope, Token
 from dkronpy.model.standby import Inquiry, Pairing, Stance
@@ -234,11 +234,11 @@ async def test_a_standby_keeps_the_verdict_of_the_cluster_that_knows_the_owners(
     stays, leaves = await link(await cluster.token("ci", "team")), await link(await cluster.token("ben", "team"))
     await cluster.admin.delete("/v1/tokens/ben")
     async with api_node(tmp_path / "west", tokens=TOKENS) as west, browser(west) as api:
-        await west.catalog.pairings.begin(standby=True)
+        await west.pairings.begin(standby=True)
         whole = bulletin(east.mirror, Pairing("east"), Inquiry(Stance.of(Pairing("west")), 0), 0)
-        assert west.mirror.pairing is not None
+        assert pairing_of(west.mirror) is not None
         copier = Copier(west.store, west.mirror, west.catalog.now, Sealing(list))
-        assert await copier.copy(whole, west.mirror.pairing) is not None
+        assert await copier.copy(whole, pairing_of(west.mirror)) is not None
         await west.write(Delete(west.keys.of(PAIRING)()))
         promoted = SignedIn(west, api)
         await promoted.token("ci", "viewer")

@@ -10,8 +10,8 @@ from typing import Any
 import pytest
 from aiohttp.test_utils import TestClient
 
-from dkronpy.agent.watchdog.alarms import switch_faults
 from dkronpy.catalog.moves import moving_jobs
+from dkronpy.features.migration.health import switch_faults
 from dkronpy.model.execution import Execution, State
 from dkronpy.model.member import Member
 from dkronpy.model.moving import Errand, Findings, Question, Switched

@@ -9,7 +9,8 @@ from msgspec.structs import replace
 
 from dkronpy.catalog.alert_kinds import NOTIFICATIONS
 from dkronpy.catalog.keys import encode
-from dkronpy.model.notification import Flapping, Notification, Occasion, Outage, Problem, Subject
+from dkronpy.model.notification import Notification, Subject
+from dkronpy.model.outage import Flapping, Occasion, Outage, Problem
 from dkronpy.store.contract import Put
 from tests.integration.api.conftest import NOW, create
 from tests.support.api_node import ApiNode

@@ -16,7 +16,8 @@ from dkronpy.api.events import NAMES
 from dkronpy.catalog.alert_kinds import ALARMS, NOTIFICATIONS
 from dkronpy.catalog.keys import encode
 from dkronpy.model.execution import Execution, Reason, State
-from dkronpy.model.notification import Alarm, Notification, Outage, Problem, Subject
+from dkronpy.model.notification import Alarm, Notification, Subject
+from dkronpy.model.outage import Outage, Problem
 from dkronpy.model.records import Backfill, BackfillPolicy
 from dkronpy.model.times import rfc3339
 from dkronpy.store.contract import Delete, Put

@@ -11,7 +11,8 @@ from dkronpy.api import period
 from dkronpy.catalog.alert_kinds import ALARMS
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import encode
-from dkronpy.model.notification import Alarm, Outage, Problem
+from dkronpy.model.notification import Alarm
+from dkronpy.model.outage import Outage, Problem
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import HOUR, MINUTE
 from dkronpy.store.contract import Put, StoreError

@@ -9,7 +9,7 @@ from aiohttp.test_utils import TestClient
 from dkronpy.api import period
 from dkronpy.client import AsyncClient
 from dkronpy.model.execution import Execution, Reason, State
-from dkronpy.model.notification import Outage, Problem
+from dkronpy.model.outage import Outage, Problem
 from dkronpy.model.times import rfc3339
 from tests.integration.api.conftest import NOW, SECOND, create, problem
 from tests.support.api_node import NODE, ApiNode

@@ -12,7 +12,8 @@ from aiohttp.test_utils import TestClient
 from dkronpy.catalog.alert_kinds import NOTIFICATIONS
 from dkronpy.catalog.keys import encode
 from dkronpy.model.execution import Execution, Origin, ParentRun, Reason, State
-from dkronpy.model.notification import Notification, Outage, Problem, Subject
+from dkronpy.model.notification import Notification, Subject
+from dkronpy.model.outage import Outage, Problem
 from dkronpy.model.records import RunRecord, TriggerRecord
 from dkronpy.model.times import rfc3339
 from dkronpy.store.contract import Delete, Put

@@ -10,7 +10,7 @@ from aiohttp.test_utils import TestClient
 
 from dkronpy.catalog import silences
 from dkronpy.catalog.alert_kinds import SILENCES
-from dkronpy.model.notification import Flapping, Outage, Problem
+from dkronpy.model.outage import Flapping, Outage, Problem
 from dkronpy.model.times import rfc3339
 from dkronpy.model.units import DAY, HOUR, MINUTE
 from tests.integration.api.conftest import NOW, create, events, problem

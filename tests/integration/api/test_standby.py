@@ -17,11 +17,12 @@ from aiohttp.test_utils import TestClient, TestServer
 from dkronpy.catalog.dashboard_kinds import VIEWS
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.secrets import Sealing
+from dkronpy.catalog.standby import pairing_of
 from dkronpy.catalog.standby_kinds import DELETIONS
 from dkronpy.config import Scope, Token
 from dkronpy.model.access import Level, Role
 from dkronpy.model.job import Job, JobState, JobStatus
-from dkronpy.model.notification import Outage, Problem
+from dkronpy.model.outage import Outage, Problem
 from dkronpy.model.records import Backfill, BackfillPolicy, BackfillProgress
 from dkronpy.model.standby import BY, Bulletin, Inquiry, Stance
 from dkronpy.model.units import DAY
@@ -55,7 +56,7 @@ class Regions:
         return bulletin
 
     async def copy(self, *unseen: str) -> Copied:
-        mine = self.west.mirror.pairing
+        mine = pairing_of(self.west.mirror)
         assert mine is not None
         mine = msgspec.structs.replace(mine, value=msgspec.structs.replace(mine.value, unseen=unseen))
         copied = await self.copier.copy(await self.bulletin(), mine)
@@ -73,8 +74,8 @@ async def regions(tmp_path: Path) -> AsyncGenerator[Regions]:
         TestClient(TestServer(east.app)) as api,
     ):
         east.store_keys, west.store_keys = [KEY], [KEY]
-        await east.catalog.pairings.begin(standby=False)
-        await west.catalog.pairings.begin(standby=True)
+        await east.pairings.begin(standby=False)
+        await west.pairings.begin(standby=True)
         sealing = Sealing(lambda: west.store_keys)
         copier = Copier(west.store, west.mirror, west.catalog.now, sealing)
         partner = Partner([f"http://127.0.0.1:{free_port()}", str(api.make_url(""))], "")
@@ -125,7 +126,7 @@ async def test_a_large_copy_comes_in_pages_and_a_deletion_does_not_repeat_it(
     regions: Regions, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("dkronpy.standby.copier.PAGE", 2)
-    mine, sent = regions.west.mirror.pairing, []
+    mine, sent = pairing_of(regions.west.mirror), []
     assert mine is not None
     for name in "abcde":
         await regions.send("POST", "/v1/jobs", job(name))
@@ -138,7 +139,7 @@ async def test_a_large_copy_comes_in_pages_and_a_deletion_does_not_repeat_it(
 
 
 async def test_a_whole_copy_finds_deletions_if_the_other_cluster_sends_no_keys(regions: Regions) -> None:
-    mine = regions.west.mirror.pairing
+    mine = pairing_of(regions.west.mirror)
     assert mine is not None
     await regions.send("PUT", "/v1/groups/a", {"max": 2})
     await regions.copy()
@@ -186,7 +187,7 @@ async def test_secrets_are_copied_only_if_a_key_opens_them(regions: Regions) -> 
     west.store_keys = [OTHER_KEY, KEY]
     assert await regions.copy() == Copied()
     assert [west.catalog.secrets.opened(name) for name in ("db", "mail")] == ["own", "swordfish"]
-    assert "hidden" in str(west.catalog.channels.opened("ops"))
+    assert "hidden" in str(west.channels.opened("ops"))
 
     for name in ("db", "mail"):
         await regions.send("DELETE", f"/v1/secrets/{name}")
@@ -210,8 +211,8 @@ async def test_old_marks_of_deletions_are_removed(regions: Regions) -> None:
     east = regions.east
     for days, name in ((0, "a"), (10, "b"), (91, "c")):
         east.now = time.time_ns() + days * DAY
-        await east.catalog.views.put(name, "#/jobs", by="ann")
-        await east.catalog.views.delete(name, by="ann")
+        await east.views.put(name, "#/jobs", by="ann")
+        await east.views.delete(name, by="ann")
     assert records(east, "deletions").keys() == {"views/b", "views/c"}
 
 
@@ -235,8 +236,8 @@ async def test_what_is_deleted_on_a_standby_stays_deleted_until_the_other_cluste
 
 async def test_a_deletion_is_forgotten_if_the_other_cluster_is_restored(regions: Regions) -> None:
     east = regions.east
-    _, view = await east.catalog.views.put("a", "#/jobs", by="ann")
-    await east.catalog.views.delete("a", by="ann")
+    _, view = await east.views.put("a", "#/jobs", by="ann")
+    await east.views.delete("a", by="ann")
     await regions.copy()
     await east.write(Delete(east.keys.of(DELETIONS)("views/a")), Put(east.keys.of(VIEWS)("a"), encode(view)))
     regions.copier.revision = 0
@@ -264,8 +265,8 @@ async def test_release_0_3_0_takes_nothing_away_that_it_does_not_send(regions: R
     await west.state("a", outage=Outage(Problem.FAILED, 5, 6), backfill=BackfillProgress(1, 1))
     await west.write(Put(west.keys.backfill("a"), encode(Backfill(1, "ann", 0, 3, BackfillPolicy.ALL, 1, (1, 2)))))
     await west.catalog.roles.put(Role("team", Level.VIEWER), by=BY)
-    assert west.mirror.pairing is not None
-    await regions.copier.copy(msgspec.structs.replace(await regions.bulletin(), notified=None), west.mirror.pairing)
+    assert pairing_of(west.mirror) is not None
+    await regions.copier.copy(msgspec.structs.replace(await regions.bulletin(), notified=None), pairing_of(west.mirror))
     copy = regions.copier.states["a"]
     assert (copy.status, copy.outage, copy.backfill) == (JobStatus.SUCCESS, None, BackfillProgress(1, 1))
     assert ([*west.mirror.backfills], [*west.mirror.roles]) == (["a"], ["team"])
@@ -287,9 +288,9 @@ async def test_changes_that_the_other_cluster_has_never_seen_are_kept(regions: R
 
 async def test_nothing_is_copied_once_the_role_has_changed(regions: Regions) -> None:
     await regions.send("POST", "/v1/jobs", job("a"))
-    before = regions.west.mirror.pairing
+    before = pairing_of(regions.west.mirror)
     assert before is not None
-    await regions.west.catalog.pairings.replace(before, msgspec.structs.replace(before.value, standby=False))
+    await regions.west.pairings.replace(before, msgspec.structs.replace(before.value, standby=False))
     assert await regions.copier.copy(await regions.bulletin(), before) is None
     assert not regions.west.mirror.jobs
     assert ("resumed", "scheduling") in [(act.action, act.kind) for act in records(regions.west, "activity").values()]

@@ -6,7 +6,7 @@ import pytest
 from aiohttp.test_utils import TestClient
 
 from dkronpy.catalog.alert_kinds import SILENCES
-from dkronpy.model.notification import Flapping, Outage, Problem
+from dkronpy.model.outage import Flapping, Outage, Problem
 from dkronpy.model.units import DAY, HOUR, MINUTE
 from tests.integration.api.conftest import NOW, recorded
 from tests.support.api_node import ApiNode
@@ -21,7 +21,7 @@ async def path(node: ApiNode, signed_in: SignedIn) -> str:
     """The link for a broken job, on a server that demands a sign-in."""
     await signed_in.job(JOB)
     await node.state(JOB, outage=Outage(Problem.FAILED, SINCE, NOW, detail="swordfish"))
-    return await node.catalog.silences.take_path(JOB, SINCE, "ops")
+    return await node.silences.take_path(JOB, SINCE, "ops")
 
 
 async def page(api: TestClient, path: str, status: int = 200, form: dict[str, str] | bytes | None = None) -> str:
@@ -92,9 +92,9 @@ async def test_it_ends_with_its_job(signed_in: SignedIn, path: str) -> None:
 
 async def test_it_expires_but_a_later_message_has_a_new_one(node: ApiNode, api: TestClient, path: str) -> None:
     node.now = NOW + HOUR
-    assert await node.catalog.silences.take_path(JOB, SINCE, "ops") == path
+    assert await node.silences.take_path(JOB, SINCE, "ops") == path
     node.now = NOW + 7 * DAY
     await page(api, path)
     node.now = NOW + 8 * DAY
     assert "has expired" in await page(api, path, 410, {})
-    await page(api, await node.catalog.silences.take_path(JOB, SINCE, "ops"))
+    await page(api, await node.silences.take_path(JOB, SINCE, "ops"))

@@ -14,6 +14,7 @@ from dkronpy.backup.file import BackupError, BackupWriter, Line, Run, Value
 from dkronpy.backup.restore import AHEAD, restore
 from dkronpy.backup.take import WHOLE, take
 from dkronpy.catalog.keys import Keys, encode
+from dkronpy.dsari.model import FileMark, SourceRecord
 from dkronpy.history.contract import AuditQuery, History, Query
 from dkronpy.history.sqlite.history import SqliteHistory
 from dkronpy.history.store.history import StoreHistory
@@ -32,11 +33,9 @@ from dkronpy.model.records import (
     Cursor,
     Drain,
     Epoch,
-    FileMark,
     Lease,
     Pause,
     RunRecord,
-    SourceRecord,
     Sweep,
     TriggerRecord,
 )

@@ -16,11 +16,12 @@ import msgspec
 import pytest
 from aiohttp.test_utils import TestClient, TestServer
 
-from dkronpy.catalog.dsari_kinds import SOURCES
 from dkronpy.dsari import job_watcher as module
 from dkronpy.dsari.config_files import read
 from dkronpy.dsari.job_watcher import JobWatcher
-from dkronpy.model.records import SourceReport, SourceState
+from dkronpy.dsari.kinds import SOURCES
+from dkronpy.dsari.model import SourceReport, SourceState
+from dkronpy.dsari.sources import Sources
 from dkronpy.store.contract import Unavailable
 from tests.integration.api.conftest import problem
 from tests.support.api_node import ApiNode, api_node
@@ -244,7 +245,7 @@ async def test_servers_of_the_previous_version_delete_nothing(node: ApiNode, tmp
 async def test_the_newest_release_decides_how_shared_files_are_read(node: ApiNode, tmp_path: Path) -> None:
     path = tmp_path / "etc"
     write(path, "jobs: {a: {command: release 1.10}}", "dsari.yaml")
-    sources, written = node.catalog.sources, read(path).newest
+    sources, written = Sources(node.store, node.mirror, time.time_ns), read(path).newest
 
     async def older(changed: int) -> bool:
         """Claim as a server of the release before does, whose digests and times differ."""

@@ -18,12 +18,12 @@ from typing import Any
 import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.catalog.dsari_kinds import FILE_MARKS
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.keys import Keys
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.catalog.requests import Requests
 from dkronpy.dsari import trigger_watcher
+from dkronpy.dsari.kinds import FILE_MARKS
 from dkronpy.dsari.trigger_watcher import Claim, TriggerDirectory, TriggerWatcher, Waiting
 from dkronpy.model.execution import Trigger
 from dkronpy.model.job import Job

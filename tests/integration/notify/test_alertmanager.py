@@ -8,7 +8,8 @@ from collections.abc import Iterator
 import pytest
 from msgspec.structs import replace
 
-from dkronpy.model.notification import Occasion, Problem, Subject
+from dkronpy.model.notification import Subject
+from dkronpy.model.outage import Occasion, Problem
 from dkronpy.model.times import parse_rfc3339
 from dkronpy.notify.http import NotSent
 from tests.support.notifying import DAY, HOUR, MINUTE, World, failed, notification

@@ -12,7 +12,8 @@ import pytest
 from aiohttp import web
 from msgspec.structs import replace
 
-from dkronpy.model.notification import Flapping, Subject
+from dkronpy.model.notification import Subject
+from dkronpy.model.outage import Flapping
 from dkronpy.notify.http import NotSent
 from dkronpy.notify.shortening import SHORTENED
 from tests.conftest import sample

@@ -12,7 +12,8 @@ import pytest
 from aiohttp import web
 from msgspec.structs import replace
 
-from dkronpy.model.notification import Flapping, Occasion, Problem, Subject
+from dkronpy.model.notification import Subject
+from dkronpy.model.outage import Flapping, Occasion, Problem
 from dkronpy.notify.kinds import jsm, opsgenie, pagerduty
 from tests.support.notifying import DUE, NOW, World, failed, notification
 from tests.support.receiver import Received, Receiver, receiver

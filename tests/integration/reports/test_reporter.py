@@ -14,8 +14,8 @@ from dkronpy.catalog.output_feed import OutputFeed
 from dkronpy.config import Settings
 from dkronpy.model.execution import RECALLED, Execution, OutputChunk, State
 from dkronpy.model.job import Job
-from dkronpy.model.notification import Notify
 from dkronpy.model.order import Started
+from dkronpy.model.outage import Notify
 from dkronpy.model.records import Cursor
 from dkronpy.planning.board import Board, Snapshot
 from dkronpy.planning.plan import plan

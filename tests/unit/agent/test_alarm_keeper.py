@@ -9,18 +9,21 @@ from contextlib import AsyncExitStack, asynccontextmanager
 import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.agent.watchdog.alarms import GONE, OF_LEADER, OVER, AlarmKeeper, Fault
+from dkronpy.agent.watchdog.alarms import GONE, OVER, AlarmKeeper
+from dkronpy.catalog.alarms import Alarms
 from dkronpy.catalog.alert_kinds import ALARMS
-from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
+from dkronpy.model.faults import Fault, RaisedBy
 from dkronpy.model.notification import Alarm
 from dkronpy.model.records import Drain
 from dkronpy.store.contract import Delete, Put
+from tests.support.host import health_checks
 from tests.support.memory_store import Fault as StoreFault
 from tests.support.memory_store import MemoryData, MemoryStore
 
 SECOND = 10**9
+OF_LEADER = {name for name, check in health_checks().items() if check.raised_by is RaisedBy.LEADER}
 KEYS = Keys("dkron", FEATURE_KINDS)
 FULL = Fault("The disk of s1 is nearly full.", "Free some space.", 30)
 
@@ -51,6 +54,7 @@ class World:
             name,
             Alarms(store, mirror, self.now),
             mirror,
+            health_checks(),
             in_charge=lambda kind: self.leader == name if kind in OF_LEADER or kind == "runner" else None,
             leading=lambda: self.leader == name,
             alive=lambda: self.alive,

@@ -2,27 +2,30 @@
 
 from __future__ import annotations
 
-from typing import Any
+from types import SimpleNamespace
 
-from dkronpy.agent.watchdog.alarms import LONG_PAUSE, cluster_faults, failing_channels, overdue_fires
+from dkronpy.agent.watchdog.cluster_faults import LONG_PAUSE, cluster_checks, failing_channels, overdue_fires
+from dkronpy.catalog.mirror import Versioned
 from dkronpy.model.member import Member, MemberStatus
 from dkronpy.model.notification import Notification
 from dkronpy.model.records import Pause
 from dkronpy.model.units import DAY
+from tests.support.host import fake_host
 
 NOW = 1_800_000_000 * 10**9
 
 
-def of_cluster(**changes: Any) -> dict[str, str]:
-    given: dict[str, Any] = {
-        "nodes": [],
-        "drained": (),
-        "failing_members": {},
-        "history_away": 0.0,
-        "pause": None,
-        "now": NOW,
-    }
-    return {name: fault.text for name, fault in cluster_faults(**{**given, **changes}).items()}
+def of_cluster(nodes=(), drained=(), failing_members=(), history_away=0.0, pause=None, now=NOW) -> dict[str, str]:
+    mirror = SimpleNamespace(drains=drained, pause=pause and Versioned(pause, 1), table=lambda _: {})
+    metrics = SimpleNamespace(lead=SimpleNamespace(history_away=lambda: history_away))
+    host = fake_host(
+        mirror=mirror,
+        metrics=metrics,
+        nodes=lambda: nodes,
+        failing_members=lambda: dict(failing_members),
+        now=lambda: now,
+    )
+    return {name: fault.text for check in cluster_checks(host) for name, fault in check.probe().items()}
 
 
 def test_only_nodes_that_vanished_are_gone() -> None:

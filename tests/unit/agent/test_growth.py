@@ -11,7 +11,7 @@ import pytest
 
 from dkronpy.agent.watchdog.alarms import AlarmKeeper
 from dkronpy.agent.watchdog.growth import SETTLED, GrowthWatcher, was_alone
-from dkronpy.catalog.controls import Alarms
+from dkronpy.catalog.alarms import Alarms, open_alarms
 from dkronpy.catalog.jobs import Jobs
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.config import Backend
@@ -21,6 +21,7 @@ from dkronpy.model.job import Job
 from dkronpy.model.member import EXECUTORS, Member, MemberStatus
 from dkronpy.model.untagged import ANY_SERVER, multiplied
 from dkronpy.store.contract import Store
+from tests.support.host import health_checks
 from tests.support.memory_store import MemoryData
 from tests.unit.catalog.server import server
 
@@ -42,6 +43,7 @@ class World:
             "n1",
             self.alarms,
             mirror,
+            health_checks(),
             in_charge=lambda _: True,
             leading=lambda: True,
             alive=lambda: {"n1"},
@@ -68,7 +70,7 @@ class World:
         await self.keeper.check(faults, self.clock)
         if not faults:
             return ""
-        return self.mirror.open_alarms["untagged"].text.partition("runs them: ")[2].partition(".")[0]
+        return open_alarms(self.mirror)["untagged"].text.partition("runs them: ")[2].partition(".")[0]
 
 
 @pytest.fixture
@@ -89,14 +91,14 @@ async def test_names_the_jobs_that_now_run_more_than_once(world: World) -> None:
     world.nodes = [FIRST, SECOND]
     await world.create("later")
     assert await world.named() == "a, b"
-    since = world.mirror.open_alarms["untagged"].since
+    since = open_alarms(world.mirror)["untagged"].since
 
     await world.create("a", tags=ANY_SERVER)
     await world.create("off")
     assert await world.named() == "b, off"
     await world.create("a")  # as dkron apply would
     assert await world.named() == "a, b, off"
-    assert world.mirror.open_alarms["untagged"].since == since
+    assert open_alarms(world.mirror)["untagged"].since == since
 
     world.nodes = [FIRST, SECOND.with_status(MemberStatus.FAILED)]
     assert await world.named() == ""

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from dkronpy.agent.watchdog import watchdog
+from dkronpy.agent.watchdog import heartbeat
 from dkronpy.agent.watchdog.watchdog import call_monitor
 from tests.support.receiver import Receiver, receiver
 
@@ -31,9 +31,9 @@ async def calls(monitor: Receiver, more: int) -> None:
 
 @pytest.fixture(autouse=True)
 def _hurry(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(watchdog, "HEARTBEAT_INTERVAL", 0.05)
-    monkeypatch.setattr(watchdog, "SOON", 0.01)
-    monkeypatch.setattr(watchdog, "HEARTBEAT_TIMEOUT", 0.5)
+    monkeypatch.setattr(heartbeat, "HEARTBEAT_INTERVAL", 0.05)
+    monkeypatch.setattr(heartbeat, "SOON", 0.01)
+    monkeypatch.setattr(heartbeat, "HEARTBEAT_TIMEOUT", 0.5)
 
 
 async def test_calls_while_the_cluster_schedules() -> None:
@@ -57,7 +57,7 @@ async def test_logs_a_failing_monitor_once_and_without_its_url(caplog: pytest.Lo
             await calls(monitor, 3)
             monitor.hanging = True
             await calls(monitor, 3)
-    assert [record.getMessage() for record in caplog.records if record.name == watchdog.__name__] == [
+    assert [record.getMessage() for record in caplog.records if record.name == heartbeat.__name__] == [
         "the monitor at 127.0.0.1 can't be called (heartbeat-url): it answers with status 500",
         "the monitor at 127.0.0.1 can be called again",
         "the monitor at 127.0.0.1 can't be called (heartbeat-url): it does not answer within 0 s",

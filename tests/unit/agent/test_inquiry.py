@@ -9,14 +9,18 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
 
-from dkronpy.agent.status import Faults
-from dkronpy.agent.watchdog.inquiry import MOST, PAUSE, ROUND, WITHIN, Inquiry, in_short
-from dkronpy.agent.watchdog.watchdog import Surroundings, Watchdog
+from dkronpy.agent.watchdog.inquiry import PAUSE, ROUND, Inquiry, in_short
+from dkronpy.agent.watchdog.watchdog import Watchdog
+from dkronpy.catalog.alert_kinds import ALARMS
+from dkronpy.catalog.mirror import Versioned
+from dkronpy.model.faults import Faults
 from dkronpy.model.member import Member, MemberStatus
 from dkronpy.model.notification import Alarm
 from dkronpy.model.order import Ended
+from dkronpy.node.fault_lane import MOST, WITHIN
 from dkronpy.planning.start_failures import IN_A_ROW, StartFailures
 from tests.support import virtual_time
+from tests.support.host import fake_host
 
 FULL = {"disk": ["the disk of /data has 0 MB left"]}
 
@@ -53,11 +57,14 @@ class World:
 
         virtual_time.run(ask())
 
+    def _table(self, kind):
+        return {name: Versioned(alarm, 1) for name, alarm in self.alarms.items()} if kind is ALARMS else {}
+
     def watchdog(self, folder: Path) -> Watchdog:
         lead = SimpleNamespace(board=SimpleNamespace(start_failures=self.starts))
-        surroundings = Surroundings(
-            settings=cast(Any, SimpleNamespace(node_name="s2", data_dir=folder, backend="etcd")),
-            mirror=cast(Any, SimpleNamespace(open_alarms=self.alarms, table=lambda _: {}, drains={})),
+        host = fake_host(
+            settings=lambda: SimpleNamespace(node_name="s2", data_dir=folder, backend="etcd"),
+            mirror=cast(Any, SimpleNamespace(table=self._table, drains={})),
             history=cast(Any, None),
             metrics=cast(Any, SimpleNamespace(lead=lead)),
             nodes=self.nodes,
@@ -65,12 +72,10 @@ class World:
             leader=lambda: self.leader,
             leading=lambda: self.leader == "s2",
             faults=dict,
-            inquiry=self.inquiry,
             failing_members=dict,
-            running_twice=list,
             now=lambda: 1,
         )
-        return Watchdog(surroundings, cast(Any, None), cast(Any, None), lambda name, payload: None)
+        return Watchdog(host, self.inquiry, None, None)
 
 
 def test_a_thousand_nodes_cost_no_more_than_a_hundred_even_if_they_hang() -> None:

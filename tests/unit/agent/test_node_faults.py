@@ -10,9 +10,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from dkronpy.agent.status import Faults, lack_of_room
-from dkronpy.agent.watchdog.node_faults import CAUSE_KNOWN, KINDS, node_faults, wrong_clocks
-from dkronpy.notify.faults import _REPAIRED
+from dkronpy.agent.status import lack_of_room
+from dkronpy.agent.watchdog.node_faults import CAUSE_KNOWN, node_faults, wrong_clocks
+from dkronpy.model.faults import Faults, HealthCheck
+from tests.support.host import health_checks
 
 GB = 1 << 30
 FULL = {"disk": ["the disk of /data has 0 MB left"]}
@@ -20,7 +21,7 @@ FULL = {"disk": ["the disk of /data has 0 MB left"]}
 
 def due(told: Mapping[str, Faults], raised: Collection[str] = (), silenced: Collection[str] = ()) -> dict[str, str]:
     """Return the texts of the faults that become alarms."""
-    faults = node_faults(told, raised, silenced)
+    faults = node_faults(health_checks(), told, raised, silenced)
     return {name: fault.text for name, fault in faults.items() if fault.patience < math.inf}
 
 
@@ -66,7 +67,8 @@ def test_a_leader_whose_clock_is_off_causes_one_alarm() -> None:
 
 
 def test_every_kind_has_words_for_its_end() -> None:
-    assert KINDS.keys() <= _REPAIRED.keys()
+    for name, check in health_checks().items():
+        assert check.repaired_of or check.repaired != HealthCheck(name=name).repaired, name
 
 
 def test_a_full_disk_is_one_story() -> None:
@@ -74,16 +76,16 @@ def test_a_full_disk_is_one_story() -> None:
     ((name, text),) = due(told).items()
     assert name == "disk/a1"
     assert "has 0 MB left. The node a1 can't start jobs: can't start a runner: No space left on device. " in text
-    assert "runner/a1" in node_faults(told, (), ()), "an alarm that it already has does not end"
+    assert "runner/a1" in node_faults(health_checks(), told, (), ()), "an alarm that it already has does not end"
 
 
 def test_failed_starts_make_the_alarm_of_their_cause_due_at_once() -> None:
     failing = {"starts": ["the journal can't be written"]}
-    assert node_faults({"a1": failing}, (), ())["starts/a1"].patience == CAUSE_KNOWN
+    assert node_faults(health_checks(), {"a1": failing}, (), ())["starts/a1"].patience == CAUSE_KNOWN
     told = {"a1": {**FULL, **failing}}
     assert set(due(told)) == {"disk/a1"}
     assert "The node a1 can't start runs: the journal can't be written." in due(told)["disk/a1"]
-    assert node_faults(told, (), ())["disk/a1"].patience == 0
+    assert node_faults(health_checks(), told, (), ())["disk/a1"].patience == 0
 
 
 def test_many_nodes_share_one_alarm() -> None:

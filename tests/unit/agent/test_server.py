@@ -7,17 +7,15 @@ import time
 from collections.abc import AsyncIterator
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any, cast
 
 import pytest
 
+from dkronpy.agent.agent import Agent
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.agent.server import Server
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.config import Settings
-from dkronpy.election.claims import LEASE
-from dkronpy.metrics import Metrics
-from dkronpy.model.records import Epoch, Lease
+from dkronpy.features.alerts.feature import AlertsFeature
+from dkronpy.model.records import LEASE, Epoch, Lease
 from dkronpy.replication.files import Membership, Stage
 from dkronpy.replication.rules import Standing
 from dkronpy.store.contract import Put
@@ -34,15 +32,12 @@ class Waiting:
         """Seconds by which the clock is put forward."""
         self.store = MemoryStore()
         settings = Settings(node_name="s2", server=True, data_dir=folder)
-        gossip = cast(Any, SimpleNamespace(suspected=set, keys=tuple))
-        self.server = Server(
-            lambda: settings, cast(Any, None), list, list, asyncio.Event(), Metrics(), gossip, lambda: None
-        )
+        self.server = Agent(settings, reload=None, hung_up=None, session=None)._server
         assert self.server.replication is not None
         self.here = self.server.replication.here
         self.here.membership = Membership(Stage.MEMBER, "ours", era="era")
         self.here.store.place(self.store)
-        self.watchdog = self.server.watchdog(self.server.faults, dict, lambda name, payload: None)
+        self.watchdog = next(one for one in self.server.features if isinstance(one, AlertsFeature))._watchdog
 
     async def write(self, key: str, record: object) -> None:
         await self.server.mirror.reached(await self.store.commit([], [Put(key, encode(record))]))

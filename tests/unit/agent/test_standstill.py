@@ -10,13 +10,13 @@ from pathlib import Path
 import pytest
 
 from dkronpy.agent.features import FEATURE_KINDS
-from dkronpy.agent.watchdog.alarms import Fault
 from dkronpy.agent.watchdog.standstill import ALARM, LASTING, OVER, TAKE_OVER, Standstill, StandstillReporter
+from dkronpy.catalog.alarms import Alarms
 from dkronpy.catalog.alert_kinds import ALARMS, CHANNELS
-from dkronpy.catalog.controls import Alarms
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
 from dkronpy.model.channel import Channel, ChannelRecord, Receives
+from dkronpy.model.faults import Fault
 from dkronpy.model.notification import Alarm, Notification
 from dkronpy.planning.oncall.outbox import Delivery
 from dkronpy.store.contract import Put

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from dkronpy.agent.startup import StartError
 from dkronpy.agent.stores import store_key
+from dkronpy.model.faults import StartError
 
 
 def test_the_key_is_made_once_and_private(tmp_path: Path) -> None:

@@ -9,8 +9,9 @@ from typing import Any, cast
 
 import pytest
 
-from dkronpy.agent.watchdog.watchdog import IDLE, Surroundings, Watchdog
+from dkronpy.agent.watchdog.watchdog import IDLE, Watchdog
 from dkronpy.model.units import SECOND
+from tests.support.host import fake_host
 
 NOW = 1_800_000_000 * SECOND
 
@@ -21,29 +22,29 @@ class World:
     def __init__(self, folder: Path) -> None:
         self.leader: str | None = "s1"
         self.faults: dict[str, list[str]] = {"leader": []}
-        self.mirror = SimpleNamespace(fault=None, dormant=False, alarms={})
+        self.mirror = SimpleNamespace(fault=None)
+        self.held = False
         self.head = (NOW + SECOND, "backup")
         self.lead: Any = SimpleNamespace(
             lag=0.0, board=SimpleNamespace(timeline=SimpleNamespace(head=lambda: self.head))
         )
         metrics = SimpleNamespace(lead=self.lead)
-        surroundings = Surroundings(
-            settings=cast(Any, SimpleNamespace(node_name="s1", data_dir=folder, heartbeat_url="", backend="etcd")),
+        host = fake_host(
+            settings=lambda: SimpleNamespace(node_name="s1", data_dir=folder, heartbeat_url="", backend="etcd"),
             mirror=cast(Any, self.mirror),
             history=cast(Any, None),
             metrics=cast(Any, metrics),
             nodes=list,
+            held=lambda: self.held,
             offsets=dict,
             failing_members=dict,
-            running_twice=list,
             leader=lambda: self.leader,
             leading=lambda: self.leader == "s1",
             faults=lambda: self.faults,
-            inquiry=cast(Any, None),
             now=lambda: NOW,
         )
         self.metrics = metrics
-        self.watchdog = Watchdog(surroundings, cast(Any, None), cast(Any, None), lambda name, payload: None)
+        self.watchdog = Watchdog(host, None, None, None)
         self.watchdog._committed = time.monotonic()
 
     @property
@@ -65,7 +66,7 @@ def test_a_healthy_leader_schedules(world: World) -> None:
 
 
 def test_a_standby_calls_no_monitor(world: World) -> None:
-    world.mirror.dormant = True
+    world.held = True
     assert not world.watchdog.schedules()
 
 

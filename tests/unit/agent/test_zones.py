@@ -20,6 +20,7 @@ from dkronpy.model.records import Epoch
 from dkronpy.model.units import DAY
 from dkronpy.schedule.zones import default_zone
 from dkronpy.store.contract import Put, Store
+from tests.support.host import health_checks
 from tests.support.memory_store import MemoryData
 from tests.unit.catalog.server import KEYS, server
 
@@ -58,7 +59,10 @@ async def test_the_leader_records_its_zone_and_others_are_named(servers: Servers
     (warning,) = (await servers.start("n1", BERLIN)).warnings()
     assert warning.startswith("the server n2 has the zone Asia/Tokyo")
     faults = (await servers.start("n2", TOKYO)).faults()
-    assert "restart it with TZ=Europe/Berlin" in node_faults({"n2": {"zone": faults}}, (), ())["zone/n2"].text
+    assert (
+        "restart it with TZ=Europe/Berlin"
+        in node_faults(health_checks(), {"n2": {"zone": faults}}, (), ())["zone/n2"].text
+    )
     assert default_zone().name == BERLIN
 
 
@@ -103,6 +107,6 @@ def test_a_change_of_the_hosts_zone_is_a_fault(tmp_path: Path, monkeypatch: pyte
         return host.faults
 
     assert faults_with(BERLIN) == faults_with("Europe/Paris") == []
-    alarm = node_faults({"a1": {"host-zone": faults_with(TOKYO)}}, (), ())["host-zone/a1"]
+    alarm = node_faults(health_checks(), {"a1": {"host-zone": faults_with(TOKYO)}}, (), ())["host-zone/a1"]
     assert "has changed from Europe/Berlin to Asia/Tokyo" in alarm.text
     assert faults_with(BERLIN) == []

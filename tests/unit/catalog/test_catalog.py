@@ -9,6 +9,7 @@ from itertools import count
 import pytest
 
 from dkronpy.catalog.catalog import Catalog
+from dkronpy.catalog.channels import Channels
 from dkronpy.catalog.keys import encode
 from dkronpy.catalog.secrets import Sealing
 from dkronpy.model.access import Level, Role
@@ -40,6 +41,10 @@ async def catalog(data: MemoryData, keyring: list[bytes]) -> AsyncIterator[Catal
         yield Catalog(store, mirror, MemoryHistory(), count(3600 * SECOND).__next__, Sealing(lambda: keyring))
 
 
+def channels(catalog: Catalog) -> Channels:
+    return Channels(catalog.store, catalog.mirror, catalog.now, catalog.sealing)
+
+
 def audited(catalog: Catalog) -> list[str]:
     entries = (entry.value for _, entry in sorted(catalog.mirror.activity.items()))
     return [f"{entry.action} {entry.kind} {entry.name} {entry.detail}".strip() for entry in entries]
@@ -55,7 +60,7 @@ async def test_each_change_of_a_named_record_is_audited_once(catalog: Catalog) -
     for version in (0, 1, 1):
         await catalog.roles.put(Role("a", (Level.VIEWER, Level.EDITOR)[version]), by="me")
         await catalog.calendars.put("a", Calendar(icalendar=str(version)), by="me")
-        await catalog.channels.put("a", {"webhook": {"url": f"https://example.com/{version}"}}, by="me")
+        await channels(catalog).put("a", {"webhook": {"url": f"https://example.com/{version}"}}, by="me")
         await catalog.secrets.put("a", str(version), None, by="me")
     await catalog.groups.define("a", 1, "", by="me")
     await catalog.tokens.create("a", ["a"], 0, by="me")
@@ -63,7 +68,7 @@ async def test_each_change_of_a_named_record_is_audited_once(catalog: Catalog) -
         await catalog.tokens.revoke("a", by="me")
         await catalog.roles.delete("a", by="me")
         await catalog.calendars.put("a", None, by="me")
-        await catalog.channels.delete("a", by="me")
+        await channels(catalog).delete("a", by="me")
         await catalog.secrets.delete("a", by="me", sees=lambda _: True)
         await catalog.groups.undefine("a", by="me")
     assert audited(catalog) == [
@@ -114,13 +119,14 @@ async def test_a_server_that_does_not_lead_shares_what_only_its_own_key_opens(
 ) -> None:
     """As after a move to a shared store: `catalog` is on a server without the old `store.key`."""
     await catalog.secrets.put("a", "hunter2", None, by="me")
-    await catalog.channels.put("a", {"webhook": {"url": "https://example.com/hunter2"}}, by="me")
+    await channels(catalog).put("a", {"webhook": {"url": "https://example.com/hunter2"}}, by="me")
     keyring.clear()
     async with server(data) as (store, mirror, _):
         first = Catalog(store, mirror, MemoryHistory(), catalog.now, Sealing(lambda: keyring, lambda: [OLD_KEY]))
+        first.sealed.append(channels(first))
 
         def warnings() -> list[str]:
-            return first.secrets.faults() + first.channels.unshared()
+            return first.secrets.faults() + channels(first).unshared()
 
         assert [warning.partition(":")[0] for warning in warnings()] == [
             f"{kind} a can be read only with this server's store.key" for kind in ("secret", "channel")
@@ -131,4 +137,4 @@ async def test_a_server_that_does_not_lead_shares_what_only_its_own_key_opens(
         running.cancel()
         await asyncio.wait([running])
     assert catalog.secrets.opened("a") == "hunter2"
-    assert "hunter2" in str(catalog.channels.opened("a"))
+    assert "hunter2" in str(channels(catalog).opened("a"))

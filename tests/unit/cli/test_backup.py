@@ -13,7 +13,7 @@ from dkronpy.catalog.secrets import Sealing
 from dkronpy.model.channel import Channel, ChannelRecord
 from dkronpy.model.credentials import SecretRecord
 from dkronpy.model.job import Job
-from dkronpy.model.notification import Notify
+from dkronpy.model.outage import Notify
 from tests.unit.cli.conftest import Dkron
 
 

@@ -3,8 +3,9 @@ from __future__ import annotations
 import random
 
 from dkronpy.config.settings import MIN_LOST_AFTER
-from dkronpy.election.claims import LEASE, LONGEST_FRESH, SPREAD, Claims
+from dkronpy.election.claims import LONGEST_FRESH, SPREAD, Claims
 from dkronpy.model.order import START_LEASE
+from dkronpy.model.records import LEASE
 from dkronpy.model.units import SECOND
 
 

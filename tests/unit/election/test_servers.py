@@ -7,8 +7,9 @@ import random
 
 import pytest
 
-from dkronpy.election.claims import FRESH, LEASE, Claims
+from dkronpy.election.claims import FRESH, Claims
 from dkronpy.election.election import PATIENCE
+from dkronpy.model.records import LEASE
 from dkronpy.store.contract import renews
 from tests.conftest import seeds
 from tests.support.memory_store import Fault

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from dkronpy.agent.features import FEATURE_KINDS
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
+from dkronpy.catalog.standby import pairing_of
 from dkronpy.catalog.standby_kinds import PAIRING
 from dkronpy.leader.standby import StandbyHolder
 from dkronpy.model.records import Epoch
@@ -43,4 +44,4 @@ async def test_a_switch_goes_on_if_the_mirror_has_the_conflicting_write_already(
     finally:
         watching.cancel()
         await store.close()
-    assert mirror.pairing.value == replace(pairing, trouble="no answer", pending=False)
+    assert pairing_of(mirror).value == replace(pairing, trouble="no answer", pending=False)

@@ -22,19 +22,23 @@ from dkronpy.api.monitoring import MetricsRoutes
 from dkronpy.catalog.alert_kinds import ALARMS, SILENCES
 from dkronpy.catalog.keys import Keys, encode
 from dkronpy.catalog.mirror import Mirror
+from dkronpy.dsari.metrics import JobDirectoryGauges
+from dkronpy.dsari.model import SourceReport
 from dkronpy.exporter import Exporter
 from dkronpy.history.contract import HistoryError
 from dkronpy.metrics import LeaderView, Metrics
-from dkronpy.metrics.gauges import CertificateGauge, ClusterGauges, DiskGauges, JobDirectoryGauges
+from dkronpy.metrics.gauges import CertificateGauge, ClusterGauges, DiskGauges
 from dkronpy.metrics.job_metrics import JobRow, JobText, RunningRow, fold
+from dkronpy.metrics.troubles import AlertGauges
 from dkronpy.model.checks import CheckStatus
 from dkronpy.model.execution import Execution, State, Usage
 from dkronpy.model.figures import Figures, JobFigures, RunMark
 from dkronpy.model.job import Job, JobState
 from dkronpy.model.member import Member, MemberStatus
-from dkronpy.model.notification import Alarm, Flapping, Outage, Problem
+from dkronpy.model.notification import Alarm
 from dkronpy.model.order import Ended
-from dkronpy.model.records import Cursor, Drain, Pause, SourceReport
+from dkronpy.model.outage import Flapping, Outage, Problem
+from dkronpy.model.records import Cursor, Drain, Pause
 from dkronpy.model.silence import Silence
 from dkronpy.planning.board import Board, Snapshot
 from dkronpy.planning.step import Step
@@ -89,6 +93,7 @@ def leading(**options: Any) -> Metrics:
     metrics.registry.register(
         ClusterGauges(lambda: metrics.lead is not None, mirror, lambda: nodes, lambda: {"n2": -3.5}, lambda: T0)
     )
+    metrics.registry.register(AlertGauges(lambda: metrics.lead is not None, mirror, lambda: nodes, lambda: T0))
     metrics.fires.labels("run", "").inc()
     metrics.checks.add(Execution("job-2", T0, 1, "n1", State.SUCCESS, finished=T0, check=CheckStatus.OK), b"OK | a=1s")
     return metrics

@@ -14,7 +14,7 @@ from dkronpy.metrics import troubles
 from dkronpy.model.calendar import Blackout
 from dkronpy.model.job import Job, JobState
 from dkronpy.model.member import Member
-from dkronpy.model.notification import Flapping, Notify, Outage, Problem, Urgency
+from dkronpy.model.outage import Flapping, Notify, Outage, Problem, Urgency
 from dkronpy.model.silence import Silence
 from dkronpy.model.units import HOUR, MINUTE
 from dkronpy.store.contract import Event

@@ -10,7 +10,8 @@ import pytest
 from dkronpy.model.checks import CheckStatus
 from dkronpy.model.execution import Execution, Reason, State, Trigger
 from dkronpy.model.job import Edit, Job
-from dkronpy.model.notification import Flapping, Notification, Occasion, Outage, Problem, Subject, Trend
+from dkronpy.model.notification import Notification, Subject
+from dkronpy.model.outage import Flapping, Occasion, Outage, Problem, Trend
 from dkronpy.notify.facts import Facts, JobChange, JobFacts, Presence, Success
 from dkronpy.notify.mail import compose
 from dkronpy.notify.message import as_html

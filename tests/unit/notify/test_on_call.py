@@ -9,7 +9,7 @@ import pytest
 from dkronpy.catalog.alert_kinds import SILENCES
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.model.dependency import Dependency, Outcome, Parent, Require
-from dkronpy.model.notification import Flapping, Occasion, Problem, Trend
+from dkronpy.model.outage import Flapping, Occasion, Problem, Trend
 from dkronpy.model.silence import Silence
 from dkronpy.notify.writing import payload, write
 from dkronpy.store.contract import Unavailable

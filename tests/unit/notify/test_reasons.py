@@ -9,7 +9,8 @@ import pytest
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.model.checks import CheckStatus
 from dkronpy.model.execution import Reason, State
-from dkronpy.model.notification import Occasion, Problem, Subject
+from dkronpy.model.notification import Subject
+from dkronpy.model.outage import Occasion, Problem
 from dkronpy.notify.details import NOTHING_TO_DO
 from dkronpy.notify.writing import payload, write
 from tests.support.notifying import DAY, DUE, MINUTE, NOW, URL, World, failed, notification

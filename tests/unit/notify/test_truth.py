@@ -12,11 +12,13 @@ import pytest
 from dkronpy.catalog.alert_kinds import ALARMS, NOTIFICATIONS
 from dkronpy.catalog.mirror import Versioned
 from dkronpy.model.execution import Reason, State
-from dkronpy.model.notification import Alarm, Flapping, Occasion, Problem, Subject
+from dkronpy.model.notification import Alarm, Subject
+from dkronpy.model.outage import Flapping, Occasion, Problem
 from dkronpy.model.records import Drain
-from dkronpy.notify.faults import Unrepaired
+from dkronpy.notify.faults import Unrepaired, end_text
 from dkronpy.notify.message import Tone, as_text
 from tests.conftest import seeds
+from tests.support.host import health_checks
 from tests.support.notifying import DAY, DUE, HOUR, MINUTE, NOW, World, failed, notification
 
 GONE: dict[str, Any] = {"problem": Problem.FAULT, "node": "n2", "detail": "The node n2 is gone. Check it."}
@@ -129,11 +131,17 @@ async def test_every_alarm_has_words_for_its_end() -> None:
     assert await World().title(failed("new/n2", problem=Problem.FAULT, ended=NOW)) == "The alarm new/n2 has ended"
 
 
-@pytest.mark.parametrize("end", Unrepaired)
-async def test_an_alarm_that_ends_without_a_repair(end: Unrepaired) -> None:
-    text = end.text("node/n2")
-    said = await World().text(failed("node/n2", **GONE | {"detail": text}, ended=NOW))
-    assert said.startswith(f"{text[:-1]}\n\nAlarm: node/n2\n")
+@pytest.mark.parametrize(
+    ("alarm", "end"),
+    [
+        *(("node/n2", end) for end in Unrepaired),
+        *(("standby/link", end) for end in health_checks()["standby"].other_ends),
+    ],
+)
+async def test_an_alarm_that_ends_without_a_repair(alarm: str, end: str) -> None:
+    text = end_text(end, alarm)
+    said = await World().text(failed(alarm, **GONE | {"detail": text}, ended=NOW))
+    assert said.startswith(f"{text[:-1]}\n\nAlarm: {alarm}\n")
 
 
 async def test_an_alarm_that_ends_while_its_message_waits() -> None:

@@ -7,7 +7,8 @@ import pytest
 
 from dkronpy.history.contract import HistoryError
 from dkronpy.model.execution import Obstacle, Origin, Reason, State, Trigger
-from dkronpy.model.notification import Problem, Subject
+from dkronpy.model.notification import Subject
+from dkronpy.model.outage import Problem
 from dkronpy.store.contract import Unavailable
 from tests.support.notifying import DAY, DUE, HOUR, MINUTE, NOW, SECOND, URL, World, failed
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from dkronpy.agent.watchdog.alarms import standby_faults
+from dkronpy.features.standby.health import standby_faults
 from dkronpy.model.job import Job
 from dkronpy.model.member import Member
 from dkronpy.model.records import Cursor, Sweep

@@ -13,8 +13,8 @@ from dkronpy.api.shapes import (
     Timestamp,
     time_or_null,
 )
+from dkronpy.dsari.model import SourceReport, SourceState
 from dkronpy.model.access import Need
-from dkronpy.model.records import SourceReport, SourceState
 
 
 class SourceShape(msgspec.Struct, frozen=True):

@@ -8,7 +8,7 @@ import msgspec
 
 from dkronpy.catalog.keys import LOCAL
 from dkronpy.catalog.kinds import Quoted
-from dkronpy.model.records import FileMark, SourceRecord
+from dkronpy.dsari.model import FileMark, SourceRecord
 
 
 def _corrected_source(source: SourceRecord, now: int) -> SourceRecord:

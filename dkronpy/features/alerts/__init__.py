@@ -1,0 +1,1 @@
+"""Connects alerts to a server."""

@@ -1,0 +1,1 @@
+"""Connects the dashboard to a server."""

@@ -1,0 +1,36 @@
+"""Connects the dashboard to a server."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from dkronpy.api.app import Resource
+from dkronpy.api.context import Context
+from dkronpy.api.events import Events
+from dkronpy.api.last_day import last_days
+from dkronpy.api.overview import OverviewRoutes
+from dkronpy.api.period import PeriodRoutes
+from dkronpy.api.saved_views import SavedViewRoutes
+from dkronpy.catalog.dashboard_kinds import KINDS
+from dkronpy.catalog.saved_views import SavedViews
+from dkronpy.features.alerts.feature import AlertsFeature
+from dkronpy.features.feature import Feature, Host
+from dkronpy.web.routes import DashboardRoutes
+
+
+class DashboardFeature(Feature):
+    kinds = KINDS
+
+    def __init__(self, host: Host) -> None:
+        super().__init__(host)
+        self.views = SavedViews(host.catalog.store, host.mirror, host.now, host.catalog.hooks)
+        self._alerts = host.feature(AlertsFeature)
+
+    def routes(self, context: Context) -> Iterable[Resource]:
+        days, active = last_days(context), self._alerts.active_silences
+        overview = OverviewRoutes(context, days, self._alerts.silences, active)
+        yield overview
+        yield PeriodRoutes(context, days, active)
+        yield SavedViewRoutes(context, self.views)
+        yield Events(context, overview.body)
+        yield DashboardRoutes()

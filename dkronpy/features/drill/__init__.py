@@ -1,0 +1,1 @@
+"""Connects drills to a server."""

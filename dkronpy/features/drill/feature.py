@@ -1,0 +1,22 @@
+"""Connects drills to a server."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from dkronpy.agent.drill import PATH, Drilled
+from dkronpy.api.app import Resource
+from dkronpy.api.context import Context
+from dkronpy.api.drill import DrillRoutes
+from dkronpy.features.feature import Feature, Host
+
+
+class DrillFeature(Feature):
+    def __init__(self, host: Host) -> None:
+        super().__init__(host)
+        self.drilled = Drilled(host.settings, host.catalog, host.dialer, host.rpc_keys, host.leading, host.faults)
+        self.tasks = [self.drilled.run]
+        self.lanes[PATH] = self.drilled.handler()
+
+    def routes(self, context: Context) -> Iterable[Resource]:
+        yield DrillRoutes(context, self.drilled.ask)

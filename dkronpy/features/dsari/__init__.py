@@ -1,0 +1,1 @@
+"""Connects the job directory and trigger files to a server."""

@@ -1,0 +1,93 @@
+"""Connects the job directory and trigger files to a server."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from dkronpy.api.app import Resource
+from dkronpy.api.context import Context
+from dkronpy.config import JobDirRemove
+from dkronpy.dsari.api import SourceRoutes
+from dkronpy.dsari.job_watcher import JobWatcher
+from dkronpy.dsari.kinds import KINDS
+from dkronpy.dsari.metrics import JobDirectoryGauges
+from dkronpy.dsari.model import SourceReport, SourceState
+from dkronpy.dsari.trigger_watcher import TriggerDirectory, TriggerWatcher
+from dkronpy.features.feature import Feature, Host
+from dkronpy.model.faults import NodeCheck
+
+
+class DsariFeature(Feature):
+    kinds = KINDS
+
+    def __init__(self, host: Host) -> None:
+        super().__init__(host)
+        settings, catalog = host.settings(), host.catalog
+        self._triggers = TriggerWatcher(
+            TriggerDirectory(settings.trigger_dir),
+            settings.node_name,
+            host.store,
+            host.mirror,
+            catalog.requests,
+            host.now,
+        )
+        self.tasks = [self._watch_trigger_files]
+        self._directory: JobWatcher | None = None
+        if settings.job_dir is not None:
+            delete = settings.job_dir_remove is JobDirRemove.DELETE
+            directory = JobWatcher(settings.job_dir.absolute(), settings.node_name, catalog, delete=delete)
+            host.metrics.registry.register(JobDirectoryGauges(lambda: directory.report))
+            self._directory = directory
+            self.tasks = [*self.tasks, directory.run]
+        self.checks = [
+            NodeCheck(
+                name="job-dir",
+                probe=self._directory_faults,
+                one="{node} can't apply its job directory",
+                several="Several servers can't apply their job directories",
+                advice="Until that is repaired, these jobs stay as they were. To check the files: dkron config "
+                "check DIRECTORY",
+                repaired="The job directory of {of} is in force again",
+                few=1,
+            ),
+            NodeCheck(
+                name="trigger-files",
+                probe=lambda: [self._triggers.fault] if self._triggers.fault else [],
+                one="The server {node} can't handle trigger files",
+                several="Several servers can't handle trigger files",
+                advice="Their runs wait. Check that trigger-dir is there, and that the server's user may write to it",
+                repaired="{of} handles trigger files again",
+                causes=("disk",),
+            ),
+        ]
+
+    def routes(self, context: Context) -> Iterable[Resource]:
+        yield SourceRoutes(self.sources)
+
+    def sources(self) -> list[SourceReport]:
+        return [] if self._directory is None else [self._directory.report]
+
+    def warnings(self) -> Sequence[str]:
+        # The problems themselves name jobs, and anybody may read warnings.
+        return [f"{fault}: GET /v1/sources and the log say why" for fault in self._directory_faults()[:1]]
+
+    def reload(self) -> None:
+        if self._directory is not None:
+            self._directory.reload()
+
+    def wake(self) -> None:
+        self._triggers.wake()
+
+    async def _watch_trigger_files(self) -> None:
+        await self._host.mirror.loaded.wait()
+        await self._triggers.run()
+
+    def _directory_faults(self) -> list[str]:
+        """Return what keeps the job directory from being in force. One that is pending only waits for the store."""
+        report = None if self._directory is None else self._directory.report
+        if report is None or report.state is SourceState.PENDING or not report.problems:
+            return []
+        state = {SourceState.REFUSED: "invalid", SourceState.OUTDATED: "outdated"}.get(
+            report.state, "only partly in force"
+        )
+        return [f"the job directory {report.directory} is {state}", *report.problems]

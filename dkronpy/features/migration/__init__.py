@@ -1,0 +1,1 @@
+"""Connects the migration from other schedulers to a server."""

@@ -1,0 +1,1 @@
+"""Connects reports to a server."""

@@ -1,0 +1,1 @@
+"""Connects a server to the other cluster of a pair."""

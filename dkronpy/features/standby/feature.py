@@ -1,0 +1,44 @@
+"""Connects a server to the other cluster of a pair."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from dkronpy.api.app import Resource
+from dkronpy.api.context import Context
+from dkronpy.api.standby import StandbyRoutes
+from dkronpy.api.standby_hooks import StandbyHooks
+from dkronpy.catalog.standby import DeletionMarks, Pairings
+from dkronpy.catalog.standby_kinds import KINDS
+from dkronpy.features.feature import Feature, Host
+from dkronpy.features.standby.health import standby_check
+from dkronpy.leader.standby import StandbyHolder
+from dkronpy.model.faults import StartError
+from dkronpy.standby.copier import Copier
+from dkronpy.standby.liaison import Liaison
+
+
+class StandbyFeature(Feature):
+    kinds = KINDS
+    write_hooks = (DeletionMarks(),)
+
+    def __init__(self, host: Host) -> None:
+        super().__init__(host)
+        catalog, mirror = host.catalog, host.mirror
+        self.pairings = Pairings(catalog.store, mirror, host.now)
+        copier = Copier(host.store, mirror, host.now, catalog.sealing)
+        try:
+            self._liaison = Liaison(host.settings(), catalog, self.pairings, copier, host.targets, host.leading)
+        except ValueError as error:
+            raise StartError(f"standby-of: {error}") from error
+
+        self.api_hooks = [StandbyHooks(mirror, host.settings)]
+        self.holder = StandbyHolder(mirror, self._liaison.find_role, self._liaison.from_other)
+        self.checks = [standby_check(mirror)]
+        self.tasks = [self._liaison.run]
+
+    def routes(self, context: Context) -> Iterable[Resource]:
+        yield StandbyRoutes(context, self.pairings)
+
+    async def close(self) -> None:
+        await self._liaison.close()

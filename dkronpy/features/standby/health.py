@@ -1,0 +1,58 @@
+"""The alarms about a pair of clusters."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from dkronpy.agent.watchdog.cluster_faults import LASTING, sentences, whole_seconds
+from dkronpy.catalog.mirror import Mirror
+from dkronpy.catalog.standby import pairing_of
+from dkronpy.model.faults import ClusterCheck, Fault
+from dkronpy.model.standby import Pairing
+
+OUT_OF_TOUCH: Final = 60.0
+
+
+def standby_check(mirror: Mirror) -> ClusterCheck:
+    def probe() -> dict[str, Fault]:
+        pairing = pairing_of(mirror)
+        return {} if pairing is None else standby_faults(pairing.value)
+
+    def has_taken_over(of: str, since: int) -> bool:
+        pairing = pairing_of(mirror)
+        return pairing is not None and of != "takeover" and pairing.value.turn > since and not pairing.value.standby
+
+    return ClusterCheck(
+        name="standby",
+        probe=probe,
+        repaired_of={
+            "link": "The cluster and its standby work together again",
+            "missing": "The standby no longer lacks anything that jobs need",
+            "takeover": "The takeover by the standby is complete",
+        },
+        of_nodes=False,
+        other_ends={
+            "This cluster is no longer one of a pair.": lambda _of, _since: pairing_of(mirror) is None,
+            "The standby has taken over, which ends the alarm {name}.": has_taken_over,
+        },
+    )
+
+
+def standby_faults(pairing: Pairing) -> dict[str, Fault]:
+    """Return the faults of a cluster that has a standby, or is one."""
+    faults: dict[str, Fault] = {}
+    if pairing.unplanned:
+        faults["standby/takeover"] = Fault(
+            "The standby has taken over.",
+            f"It has been running the jobs since {whole_seconds(pairing.since)}, without having stopped the other "
+            "cluster. If that one is only cut off, jobs run in both until they are in touch again. It then becomes the "
+            "standby.",
+        )
+    elif pairing.trouble:
+        title = "This standby is not following the other cluster." if pairing.standby else "The standby is not ready."
+        faults["standby/link"] = Fault(title, sentences([pairing.trouble]), OUT_OF_TOUCH, live=True)
+    if pairing.missing:
+        faults["standby/missing"] = Fault(
+            "This standby lacks something that jobs need.", sentences(pairing.missing), LASTING, live=True
+        )
+    return faults

@@ -1,0 +1,1 @@
+"""Connects the forecasts to a server."""

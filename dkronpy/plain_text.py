@@ -1,0 +1,43 @@
+"""Makes text from users and programs safe to show: no control characters, no terminal sequences, a sensible length."""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from typing import Final
+
+MAX_LINE: Final = 300
+"""The most characters of a line of output."""
+_SEQUENCE: Final = re.compile(
+    r"\x1b\[[0-?]*[ -/]*[@-~]"  # colours, cursor
+    r"|\x1b[\]PX^_].*?(?:\x1b\\|\x07|$)"  # titles, links, device control
+    r"|\x1b[ -/]*[0-~]",
+    re.MULTILINE,
+)
+_JOINERS: Final = "\u200c\u200d"
+"""Some scripts and emoji need these."""
+
+
+def plain(text: str) -> str:
+    """Return the text without terminal sequences, and without characters that are invisible or reorder others. Line
+    breaks and tabs stay. Of a line that was written over itself, as progress bars are, the last version stays."""
+    return "\n".join(map(_line, _SEQUENCE.sub("", text).split("\n")))
+
+
+def _line(line: str) -> str:
+    if line.isprintable():
+        return line
+    versions = ("".join(map(_character, version)) for version in reversed(line.split("\r")))
+    return next((version for version in versions if version and not version.isspace()), "")
+
+
+def _character(char: str) -> str:
+    if char == "\t" or char in _JOINERS or char.isprintable():
+        return char
+    return " " if unicodedata.category(char).startswith("Z") else "\ufffd" if "\ud800" <= char <= "\udfff" else ""
+
+
+def one_line(text: str, limit: int = MAX_LINE) -> str:
+    """Return the text as one line of at most `limit` characters."""
+    line = " ".join(plain(text.replace("\r", " ")).split())
+    return line if len(line) <= limit else line[: limit - 1].rstrip() + "…"

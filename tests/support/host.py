@@ -1,0 +1,26 @@
+"""A server as features see it, and the health checks of a real one."""
+
+from __future__ import annotations
+
+import dataclasses
+import functools
+import tempfile
+from pathlib import Path
+
+from dkronpy.agent.agent import Agent
+from dkronpy.config import Settings
+from dkronpy.features.feature import Host
+
+
+def fake_host(**given) -> Host:
+    """Return a host that has only the given parts. The others are None."""
+    absent = {field.name: None for field in dataclasses.fields(Host) if field.name != "features"}
+    return Host(**absent | {"checks": health_checks(), "held": lambda: False} | given)
+
+
+@functools.cache
+def health_checks():
+    """Return the checks of a server that is never started."""
+    with tempfile.TemporaryDirectory() as folder:
+        settings = Settings(server=True, node_name="s1", data_dir=Path(folder))
+        return Agent(settings, reload=None, hung_up=None, session=None)._checkup.checks
